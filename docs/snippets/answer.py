@@ -3,11 +3,12 @@ import sys
 import time
 
 from rocketmq import ClientConfiguration, Credentials, LiteSimpleConsumer, Message, Producer
+from rocketmq.v5.exception import LiteSubscriptionQuotaExceededException
 
 configuration = ClientConfiguration("127.0.0.1:8081", Credentials())
 
 
-def write(channel):
+def write(channel: str) -> None:
     producer = Producer(configuration, ("answers",))
     producer.startup()
     answer = "Fulmars spend most of their lives far out at sea."
@@ -19,10 +20,15 @@ def write(channel):
     producer.shutdown()
 
 
-def read(channel, words):
-    consumer = LiteSimpleConsumer("answers", configuration, "frontends", await_duration=5)
+def read(channel: str, words: int) -> None:
+    consumer = LiteSimpleConsumer("answers", configuration, "frontends", await_duration=1)
     consumer.startup()
-    consumer.subscribe_lite(channel)  # takes the channel over, at the group's position
+    while True:
+        try:
+            consumer.subscribe_lite(channel)  # takes the channel over, at the group's position
+            break
+        except LiteSubscriptionQuotaExceededException:  # startup() does not wait for the server's settings
+            consumer.receive(1, 10)  # gets nothing, but connects and waits a second
     while words > 0:
         for message in consumer.receive(1, 10) or []:
             words -= 1

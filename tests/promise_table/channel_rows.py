@@ -78,7 +78,9 @@ def subscribed_channels(c):
     same([[one.body for one in member.deliveries()] for member in c.consumers], [[b"a1", b"a2"], [b"b1", b"b2"]])
 
 
-@ROWS.row("group --channels exclusive", "channel list", topic=TOPIC, group={"channels": "exclusive"}, notes=SUBSCRIBERS_ONLY)
+@ROWS.row(
+    "group --channels exclusive", "channel list", topic=TOPIC, group={"channels": "exclusive"}, notes=SUBSCRIBERS_ONLY
+)
 def exclusive_channel(c):
     """Only the last subscriber has the channel, and goes on where the one before has stopped."""
     c.start(channel="a")

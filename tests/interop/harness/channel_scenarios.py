@@ -1,5 +1,6 @@
 """Lite topics with the lite consumers of the official clients. The body "red:2" is a message of the channel "red"."""
 
+import hmac
 import os
 import pathlib
 import re
@@ -8,15 +9,18 @@ import subprocess
 import time
 
 from agent import AgentError
-from context import SECONDS, Failure, check, receive_one, receive_until, wait_until
+from context import SECONDS, Failure, check, check_nothing_left, receive_one, receive_until, wait_until
+from promise_table.grpc_wire import decode
+from promise_table.stream_wire import Stream
 from report import ROOT
 from scenario import OFFICIAL, scenario
-from server import AUTO_RENEW_SECONDS, SIGNER
+from server import AUTO_RENEW_SECONDS, SIGNER, Cluster
 from token_scenarios import TOKEN_SECONDS, with_tokens
 
 JAVAS = {"java", "java-older"}
 LITE = OFFICIAL | JAVAS
 SYNC_SECONDS = 30  # between two complete syncs of a client
+NO_SETTINGS_YET = "exceed quota: 0"  # Python's simple consumer does not wait for them when it starts.
 
 
 class LiteTopic:
@@ -41,7 +45,17 @@ class LiteTopic:
 
     def simple(self, *channels):
         consumer = self.c.simple(self.group, self.name, lite=True, **self.options)
-        consumer.subscribe(*channels)
+
+        def has_subscribed():
+            try:
+                consumer.subscribe(*channels)
+            except AgentError as error:
+                check(NO_SETTINGS_YET in str(error), str(error))
+                check_nothing_left(consumer)
+                return False
+            return True
+
+        wait_until(has_subscribed, "the consumer does not learn its quota")
         return consumer
 
     def subscribed(self):
@@ -154,6 +168,36 @@ def channels_outlast_the_token_that_subscribed(c):
         time.sleep(TOKEN_SECONDS + 2)
         consumer.subscribe("blue")
         expect(consumer, "red:0", *topic.send("red:1", "blue:0"))
+
+
+def code_of_signed_sync(c, topic, group):
+    """No official client gets this far without the rights."""
+    now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+    signature = hmac.new(SIGNER["secret"].encode(), now.encode(), "sha1").hexdigest()
+    signed = f"MQv2-HMAC-SHA1 Credential={SIGNER['access_key']}, SignedHeaders=x-mq-date-time, Signature={signature}"
+    method = "/apache.rocketmq.v2.MessagingService/SyncLiteSubscription"
+    call = Stream(c.cluster.endpoint, method, {"x-mq-date-time": now, "authorization": signed})
+    call.send({2: {2: topic}, 3: {2: group}, 4: "red"})
+    return decode(call.finish()[0][1][0])[1][0]
+
+
+@scenario(
+    {"go"}, own_server=True, standalone=True, cluster=lambda binaries, folder, _: Cluster("gateway", binaries, folder)
+)
+def a_gateway_brings_subscriptions_to_the_shard_of_their_topic(c):
+    """That shard demands the rights on both the topic and the group."""
+    c.cluster.add_shard("shard-1")
+    wait_until(lambda: "shard-1" in str(c.cluster.control("shard", "list")), "the registry does not know the shard")
+    for topic, shard in (("t-signed-own", "shard-0"), ("t-other", "shard-1")):
+        c.cluster.control("topic", "create", topic, "--type", "lite", "--shards", shard)
+        consumer, producer = c.push(c.group(), topic, lite=True), c.producer(topic)
+        consumer.subscribe(*"abc")
+        for channel in "abc":
+            producer.send(topic, channel.encode(), channel=channel)
+        expect(consumer, *"abc")
+    asked = [("t-signed-own", "g-signed-own"), ("t-other", "g-signed-own"), ("t-signed-own", "g-other")]
+    codes = [code_of_signed_sync(c, *names) for names in asked]
+    check(codes == [20000, 40100, 40100], f"the answers were {codes}")
 
 
 @scenario(LITE)
