@@ -43,6 +43,7 @@ fulmar_test(log_test HOT
     raft/lease_test.cc
     backup/log_copy_test.cc
     log_fault_test.cc
+    log_group_costs_test.cc
     log_group_rare_test.cc
     log_group_test.cc
     log_posix_test.cc

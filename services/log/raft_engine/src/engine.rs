@@ -793,6 +793,8 @@ fn config(options: &Options) -> Result<Config, Fail> {
         max_inflight_msgs: options.max_inflight,
         check_quorum: options.check_quorum,
         pre_vote: options.pre_vote,
+        // Followers learn of a commit with the next entry or heartbeat. Changes of members are still announced at once.
+        skip_bcast_commit: true,
         read_only_option: ReadOnlyOption::Safe,
         ..Config::default()
     };
