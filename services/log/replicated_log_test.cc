@@ -108,7 +108,7 @@ TEST_F(ReplicatedLogTest, RecordsComeBackInOrderAfterAKillAndTheTermGrows) {
 
 TEST_F(ReplicatedLogTest, SmallEntriesNeedNoWriterThreadAndLargeOnesMayComeBetween) {
   LogOptions options = SmallLog();
-  options.segment_bytes = 1 << 20;
+  options.segment_bytes = 4 << 20;
   NewNode(options);
   ASSERT_TRUE(node_->OpenAndLead().ok());
   std::vector<std::string> bodies;
@@ -119,11 +119,12 @@ TEST_F(ReplicatedLogTest, SmallEntriesNeedNoWriterThreadAndLargeOnesMayComeBetwe
 
   int64_t before = node_->async_writes();
   for (size_t i = 0; i < 100; ++i) append(1 + i * 131 % 9000);  // ends at every place in a block
-  EXPECT_EQ(node_->async_writes(), before + 100);
+  append(130'000);
+  EXPECT_EQ(node_->async_writes(), before + 101);
 
   before = node_->async_writes();
   for (int i = 0; i < 10; ++i) {
-    append(20'000 + static_cast<size_t>(i));
+    append(140'000 + static_cast<size_t>(i));
     append(40);
   }
   EXPECT_EQ(node_->async_writes(), before + 10);

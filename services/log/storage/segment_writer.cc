@@ -18,8 +18,8 @@ absl::Status Final(const absl::Status& status) {
   return status.ok() || absl::IsDataLoss(status) ? status : absl::DataLossError(status.message());
 }
 
-// More than this at once is worth a thread of its own, and its checksums are too.
-constexpr uint64_t kMostAsyncBytes = 16 << 10;
+// More than this at once is worth a thread of its own, and its checksums are too. It holds about a hundred single sends of 1 KiB.
+constexpr uint64_t kMostAsyncBytes = 128 << 10;
 
 // For the largest of these with the begun blocks at both ends. A log that gets larger jobs has a buffer for them since the first.
 constexpr size_t kSmallBufferBytes = kMostAsyncBytes + 2 * common::kBlockBytes;
@@ -31,7 +31,7 @@ constexpr uint64_t BlockFloor(uint64_t offset) { return offset / common::kBlockB
 constexpr uint64_t BlockCeil(uint64_t offset) { return BlockFloor(offset + common::kBlockBytes - 1); }
 
 // Small writes into space that is only reserved are slow, and at their pace a segment lasts long. After so many of them, zeros go ahead.
-constexpr uint64_t kSmallJobsBeforeZeros = 32;
+constexpr uint64_t kSmallJobsBeforeZeros = 32, kSmallJobBytes = 16 << 10;
 constexpr uint64_t kZerosAheadBytes = 1 << 20;
 
 // Seals the entry's records if the shard has not, copies the payload to `out` unless that is null, and returns its checksum.
@@ -230,7 +230,7 @@ uint64_t SegmentWriter::LayOut(const WriteJob& job) {
   headers_.resize(job.entries.size() * kFrameHeaderBytes);
   pieces_.clear();
   const uint64_t begin = OffsetOf(job.entries.front().begin), bytes = OffsetOf(job.entries.back().end()) - begin;
-  small_jobs_ = bytes <= kMostAsyncBytes ? small_jobs_ + 1 : 0;
+  small_jobs_ = bytes <= kSmallJobBytes ? small_jobs_ + 1 : 0;
   Reserve(bytes);
   laid_out_ = begin % common::kBlockBytes;
   char* scratch = headers_.data();
