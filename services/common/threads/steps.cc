@@ -9,6 +9,8 @@ namespace fulmar::common {
 namespace {
 
 constexpr int64_t kLongStepNanos = 1'000'000, kLongBacklogNanos = 250'000'000;
+// The CPU time that a thread needs at most to fall asleep and wake up. The rest of a wait costs none.
+constexpr int64_t kWakeUpNanos = 50'000;
 
 std::atomic<void (*)(const LongStep&)> long_step_handler = nullptr;
 
@@ -16,9 +18,9 @@ std::atomic<void (*)(const LongStep&)> long_step_handler = nullptr;
 struct StepTimes {
   int64_t begin = 0;
   int64_t cpu = 0;
-  int64_t cpu_read_at = 0;
-  int64_t backlog = 0;  // all steps since BeginSteps()
-  int64_t longest = 0;  // of these
+  int64_t worked = kLongStepNanos;  // since `cpu` was read
+  int64_t backlog = 0;              // all steps since BeginSteps()
+  int64_t longest = 0;              // of these
   int64_t tell_backlog_at = kLongBacklogNanos;
 };
 constinit thread_local StepTimes step_times;
@@ -29,11 +31,13 @@ int64_t NanosOf(clockid_t clock) {
   return int64_t{time.tv_sec} * 1'000'000'000 + time.tv_nsec;
 }
 
-void BeginStepAt(int64_t now) {
-  step_times.begin = now;
-  if (now - step_times.cpu_read_at < kLongStepNanos) return;
+// Reading the CPU time is a system call, so it waits until the thread may have used another millisecond.
+void BeginStep(int64_t most_worked = kLongStepNanos) {
+  const int64_t now = NanosOf(CLOCK_MONOTONIC);
+  step_times.worked += std::min(now - std::exchange(step_times.begin, now), most_worked);
+  if (step_times.worked < kLongStepNanos) return;
   step_times.cpu = NanosOf(CLOCK_THREAD_CPUTIME_ID);
-  step_times.cpu_read_at = now;
+  step_times.worked = 0;
 }
 
 }  // namespace
@@ -43,13 +47,13 @@ void SetLongStepHandler(void (*handler)(const LongStep&)) { long_step_handler = 
 void BeginSteps() {
   step_times.backlog = step_times.longest = 0;
   step_times.tell_backlog_at = kLongBacklogNanos;
-  BeginStepAt(NanosOf(CLOCK_MONOTONIC));
+  BeginStep(kWakeUpNanos);
 }
 
 void EndStep(std::string_view executor) {
   const std::optional<Work> work = std::exchange(internal::work_of_step, std::nullopt);
   const StepTimes before = step_times;
-  BeginStepAt(NanosOf(CLOCK_MONOTONIC));  // reads the CPU time if the step was long
+  BeginStep();  // reads the CPU time if the step was long
   const int64_t nanos = step_times.begin - before.begin;
   step_times.backlog += nanos;
   step_times.longest = std::max(step_times.longest, nanos);
