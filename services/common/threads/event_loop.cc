@@ -24,13 +24,15 @@
 // - has_time_ goes to false only after Help() and before the thread runs anything else or waits: no promise is open then that was
 //   given to the thread itself. One that was given to others while it waited (idle_) is kept by the look that follows that wait,
 //   before which has_time_ does not change.
-// - StopHelping() takes the promises back at the helped executor.
+// - Several loops may help one executor, which asks only the last that called HelpWith(). That one passes the question on to the
+//   poster's own loop, whose promise is one to itself as above. ThreadExecutor::Help() lets only one of them run tasks at a time.
+// - StopHelping() takes the promises of all these loops back at the helped executor, which asks none of them afterwards.
 
 namespace fulmar::common {
 namespace {
 
 // Which loop runs on this thread, whatever it runs at the moment.
-thread_local const EventLoop* current_loop = nullptr;
+thread_local EventLoop* current_loop = nullptr;
 
 // With more waiting after so many turns the sockets get their turn.
 constexpr int kMostTurns = 16;
@@ -131,6 +133,12 @@ void EventLoop::StopHelping() {
 }
 
 bool EventLoop::WillHelp() {
+  const auto helped_by = [](EventLoop& loop) {
+    absl::MutexLock lock(&loop.mutex_);
+    return loop.helped_;
+  };
+  EventLoop* const poster = current_loop;
+  if (poster != nullptr && poster != this && helped_by(*poster) == helped_by(*this) && poster->WillHelp()) return true;
   bool wake = false;
   {
     absl::MutexLock lock(&mutex_);

@@ -144,6 +144,64 @@ TEST_F(EventLoopHelpTest, EveryRequestIsAnsweredWhoeverSleepsWhen) {
   writer.Stop();
 }
 
+TEST_F(EventLoopHelpTest, OfSeveralHelpersTheOneThatPostsRunsTheTask) {
+  EventLoop other("other");
+  other.Start();
+  const std::thread::id other_thread = ThreadOf(other);
+  other.HelpWith(helped_);
+  loop_.HelpWith(helped_);
+
+  for (std::thread::id runner; runner != other_thread;) {  // a thread that is still awake may come first
+    absl::Notification ran;
+    other.Post([&] {
+      helped_.Post([&] {
+        runner = std::this_thread::get_id();
+        ran.Notify();
+      });
+    });
+    ran.WaitForNotification();
+  }
+
+  loop_.StopHelping();
+}
+
+// The third loop does not help, and no timer would rescue a task that was forgotten.
+TEST_F(EventLoopHelpTest, SeveralHelpersRunEveryTaskAloneAndInOrder) {
+  constexpr int kRequests = 2000;
+  EventLoop second("second"), third("third");
+  second.Start();
+  third.Start();
+  std::atomic<int> runners = 0;
+  int commands = 0;  // no atomic: the thread sanitizer would see two runners
+  const auto request = [&](EventLoop* loop) {
+    for (int i = 0, next = 0; i < kRequests; ++i) {
+      absl::Notification answered;
+      loop->Post([&] {
+        helped_.Post([&] { ++next; });
+        helped_.Post([&] {
+          EXPECT_EQ(runners.fetch_add(1, std::memory_order_relaxed), 0);
+          EXPECT_EQ(next, i + 1);
+          ++commands;
+          runners.fetch_sub(1, std::memory_order_relaxed);
+          loop->Post([&] { answered.Notify(); });
+        });
+      });
+      answered.WaitForNotification();
+    }
+  };
+  second.HelpWith(helped_);
+  loop_.HelpWith(helped_);
+
+  std::thread others[] = {std::thread(request, &second), std::thread(request, &third)};
+  request(&loop_);
+  loop_.StopHelping();  // the others may still be at work
+  second.StopHelping();
+  for (std::thread& other : others) other.join();
+
+  EXPECT_EQ(commands, 3 * kRequests);
+  helped_.Stop();  // before the loops to which it posts
+}
+
 TEST_F(EventLoopHelpTest, StopLeavesNothingOfWhatItHadPromised) {
   for (int round = 0; round < 100; ++round) {
     EventLoop loop("brief");

@@ -295,14 +295,15 @@ void BrokerNode::Stop() {
   if (kv_ != nullptr) FlushIndex(*kv_, "broker");
 }
 
-void BrokerNode::ShareShard(common::EventLoop& data_plane) {
-  data_plane_ = &data_plane;
-  data_plane.HelpWith(threads_.shard);
+void BrokerNode::ShareShard(const common::EventLoops& loops) {
+  helpers_ = &loops;
+  // Other threads wake the loop that comes last here. That is the first one, which sends to the replicas.
+  for (size_t i = loops.size(); i > 0; --i) loops[i - 1].HelpWith(threads_.shard);
 }
 
 BrokerNode::~BrokerNode() {
   Stop();
-  if (data_plane_ != nullptr) data_plane_->StopHelping();
+  for (size_t i = 0; helpers_ != nullptr && i < helpers_->size(); ++i) (*helpers_)[i].StopHelping();
   if (tier_ != nullptr) tier_->StopReaders();
   threads_.Stop();
 }

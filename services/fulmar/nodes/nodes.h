@@ -15,7 +15,7 @@
 #include "services/common/monitoring/metrics.h"
 #include "services/common/system/system_clock.h"
 #include "services/common/system/system_random.h"
-#include "services/common/threads/event_loop.h"
+#include "services/common/threads/event_loops.h"
 #include "services/common/threads/pool_executor.h"
 #include "services/common/threads/thread_executor.h"
 #include "services/fulmar/config/process_options.h"
@@ -128,9 +128,9 @@ class BrokerNode {
   // Answers the parked, flushes progress, drains, syncs, makes the index durable. Blocking; twice is fine.
   // The stores must still answer. Commands that come later are answered that it has stopped: clients may call until their server is shut down.
   void Stop();
-  // Lets `data_plane`, which hands in the commands and sends the answers, run the shard's tasks too while it has the time.
-  // Borrows it until this node is gone. Once.
-  void ShareShard(common::EventLoop& data_plane);
+  // Lets `loops`, which hand in the commands and send the answers, run the shard's tasks too while they have the time.
+  // Borrows them until this node is gone. Once.
+  void ShareShard(const common::EventLoops& loops);
   broker::Shard& shard() { return *shard_; }
   std::string storage_problem() const { return tier_ == nullptr ? "" : tier_->problem(); }
   ShardMetrics& metrics() { return shard_metrics_; }
@@ -142,7 +142,7 @@ class BrokerNode {
   BrokerNode(Machine& machine, const ProcessOptions& options, const std::string& log_dir);
   LogFiles files_;
   LogThreads threads_;
-  common::EventLoop* data_plane_ = nullptr;
+  const common::EventLoops* helpers_ = nullptr;
   LogMetrics log_metrics_;
   LogCare log_care_;
   ShardMetrics shard_metrics_;

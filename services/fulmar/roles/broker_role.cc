@@ -137,7 +137,7 @@ absl::Status WithBroker(Process& process, MemberServices& cards, RunService run)
     drain_notes.Start();
     lost_redrives.Start(members.registries());
     broker->Start();
-    broker->ShareShard(process.server().data_plane());
+    broker->ShareShard(process.server().loops());
     announcer.Start();
     members.Start(&broker->shard(), [&](const auto& addresses) { registries.Follow(addresses, announcer); });
     insight.Start();

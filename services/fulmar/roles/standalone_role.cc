@@ -89,7 +89,7 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
   offset->Start();
   offset_watch->Start();
   broker->Start();
-  broker->ShareShard(process.server().data_plane());
+  broker->ShareShard(process.server().loops());
   announcer.Start();
   insight.Start();
   console.Start();
