@@ -5,6 +5,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
@@ -33,6 +34,7 @@ public final class KafkaTurns implements Turn.Client {
   private final List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
   private final Thread reader = new Thread(this::consume);
   private final CountDownLatch partitionsServe = new CountDownLatch(1);
+  private final Semaphore unanswered;
   private volatile boolean closing;
 
   private KafkaTurns(Turn turn) throws Exception {
@@ -51,8 +53,13 @@ public final class KafkaTurns implements Turn.Client {
     if (!admin.listTopics().names().get().contains(topic)) {
       createTopic();
     }
-    // The linger is long enough to fill the batches of all partitions.
-    var settings = settings(Map.of("batch.size", BATCH_HEAD_BYTES + turn.batch * recordBytes, "linger.ms", 50));
+    // The linger is long enough to fill the batches of all partitions. Single messages do not wait for others, but
+    // share a request if they are ready together.
+    boolean single = turn.batch == 1;
+    var settings = settings(single
+        ? Map.of("linger.ms", 0)
+        : Map.of("batch.size", BATCH_HEAD_BYTES + turn.batch * recordBytes, "linger.ms", 50));
+    unanswered = single ? new Semaphore(turn.number("in_flight")) : null;
     for (int i = 0; i < turn.number("connections"); i++) {
       producers.add(new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer()));
     }
@@ -66,7 +73,7 @@ public final class KafkaTurns implements Turn.Client {
     if (turn.number("synced") == 1) {
       configs.put("flush.messages", "1");
     }
-    admin.createTopics(List.of(new NewTopic(topic, Turn.QUEUES, (short) 1).configs(configs))).all().get();
+    admin.createTopics(List.of(new NewTopic(topic, Turn.QUEUES, (short) turn.number("replicas")).configs(configs))).all().get();
     var fromStart = new AlterConfigOp(new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
     admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, topic), List.of(fromStart))).all().get();
   }
@@ -125,6 +132,9 @@ public final class KafkaTurns implements Turn.Client {
 
   @Override
   public void send(int first) {
+    if (unanswered != null) {
+      unanswered.acquireUninterruptibly();
+    }
     var producer = producers.get(first / turn.batch % producers.size());
     for (int number = first; number < first + turn.batch; number++) {
       // The producer copies the body before send() returns.
@@ -132,6 +142,9 @@ public final class KafkaTurns implements Turn.Client {
       producer.send(record, (place, problem) -> {
         if (problem != null) {
           Turn.fail(problem);
+        }
+        if (unanswered != null) {
+          unanswered.release();
         }
       });
     }

@@ -103,7 +103,7 @@ func consume(js jetstream.JetStream, s settings, arrived *tally) jetstream.Consu
 	}
 	stream := must(js.CreateOrUpdateStream(context.Background(), jetstream.StreamConfig{
 		Name: s["topic"], Subjects: []string{s["topic"] + ".*"}, AllowBatchPublish: true,
-		MaxBytes: int64(s.number("retention_bytes")),
+		MaxBytes: int64(s.number("retention_bytes")), Replicas: s.number("replicas"),
 	}))
 	consumer := must(stream.CreateConsumer(context.Background(), jetstream.ConsumerConfig{
 		Durable: "g", DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckAllPolicy, MaxAckPending: -1,

@@ -53,6 +53,11 @@ class Fulmar:
         self.metered = [self.processes[address] for address in self.brokers]
         return self
 
+    def whole(self) -> Self:
+        """After cluster(): the CPU time of all servers counts."""
+        self.metered = list(self.processes.values())
+        return self
+
     def stop(self) -> None:
         """Lets all servers end by themselves, the last one first."""
         for process in reversed(self.processes.values()):

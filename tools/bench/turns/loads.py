@@ -16,3 +16,5 @@ LOADS = {
     "send only": ["send", "--in-flight=64"],
     "send batches": ["send", "--in-flight=64", "--batch=32"],
 }
+# These run through a gateway to three replicas.
+REPLICATED = {f"replicated {name}": LOADS[name] for name in ("1 KiB", "single", "light")}

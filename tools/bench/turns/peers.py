@@ -18,7 +18,7 @@ import json
 import os
 import select
 import threading
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from turns import install
@@ -49,7 +49,7 @@ class Client:
     def __init__(self, site: Site, name: str, *command: object) -> None:
         self.site, self.command, self.process = site, command, site.start(name, *command, piped=True)
 
-    def turn(self, server: Process, load: Load, **settings: object) -> Figures:
+    def turn(self, servers: Sequence[Process], load: Load, **settings: object) -> Figures:
         """The time of just-in-time compilers is left out, because it ends some time after a start."""
         self.site.need_space(load.seconds * GIGABYTES_PER_SECOND)
         if self.process.child.poll() is not None:  # it failed in another row
@@ -59,15 +59,16 @@ class Client:
             "duration_ms": round(load.seconds * 1000),
             "max_ahead": load.max_ahead,
             "retention_bytes": RETENTION_BYTES,
+            "replicas": len(servers),
             "drop": int(load.drop),
             "ca": self.site.certificate if load.tls else "",
         }
         self._ask(lines(common | settings, "\t"))
-        both = (server, self.process)
-        before = {one: (one.cpu_seconds(), one.compiler_seconds()) for one in both}
+        both = (servers, [self.process])
+        before = {one: (one.cpu_seconds(), one.compiler_seconds()) for side in both for one in side}
         report = self._ask("run", load.seconds)
-        total = [one.cpu_seconds() - before[one][0] for one in both]
-        compiling = [one.compiler_seconds() - before[one][1] for one in both]
+        total = [sum(one.cpu_seconds() - before[one][0] for one in side) for side in both]
+        compiling = [sum(one.compiler_seconds() - before[one][1] for one in side) for side in both]
         self._ask("close")
         figures = figures_of(report, total[0] - compiling[0], total[1] - compiling[1])
         if "messages_per_batch" in report:
@@ -106,36 +107,42 @@ class RowTopic:
 
 
 class Kafka:
-    """Broker and controller in one process. Syncing is a setting of the topic, and share groups are a kind of consumer."""
+    """Each node is broker and controller. Syncing is a setting of the topic, and share groups are a kind of consumer."""
 
-    def __init__(self, site: Site) -> None:
-        self.plain, self.secure, self.data = free_address(), free_address(), site.folder / "kafka"
+    def __init__(self, site: Site, nodes: int) -> None:
+        self.name = f"kafka{nodes}"
+        self.data = site.folder / self.name
+        self.plain, self.secure, self.controllers = ([free_address() for _ in range(nodes)] for _ in range(3))
         self.topics: dict[tuple[bool, bool], RowTopic] = collections.defaultdict(RowTopic)
-        settings = site.write("kafka.properties", lines(self._settings(site)))
+        files = [site.write(f"{self.name}-{node}.conf", lines(self._settings(site, node))) for node in range(nodes)]
         storage_tool = ["java", "-XX:TieredStopAtLevel=1", "-cp", install.kafka(), "kafka.tools.StorageTool"]
-        run(*storage_tool, "format", "--cluster-id", "FulmarBenchVersusKafkA", "--config", settings)
+        for settings in files:
+            run(*storage_tool, "format", "--cluster-id", "FulmarBenchVersusKafkA", "--config", settings)
         command = [*java(site, install.kafka(), "1g"), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
-        self.server = site.start("kafka", *command, "kafka.Kafka", settings)
-        self.client = Client(site, "kafka-client", *command, "KafkaTurns")
+        self.servers = [site.start(settings.stem, *command, "kafka.Kafka", settings) for settings in files]
+        self.client = Client(site, f"{self.name}-client", *command, "KafkaTurns")
         self.version = f"Kafka {install.jar_version('kafka', 'kafka-clients')}"
-        self.server.wait_for_port(self.plain)
+        for server, address in zip(self.servers, self.plain, strict=True):
+            server.wait_for_port(address)
 
-    def _settings(self, site: Site) -> dict[str, object]:
-        controller = free_address()
+    def _settings(self, site: Site, node: int) -> dict[str, object]:
+        nodes, controller = len(self.controllers), self.controllers[node]
+        majority = nodes // 2 + 1
         return {
             "process.roles": "broker,controller",
-            "node.id": 1,
-            "controller.quorum.voters": f"1@{controller}",
+            "node.id": node,
+            "controller.quorum.voters": ",".join(f"{one}@{address}" for one, address in enumerate(self.controllers)),
             "controller.listener.names": "CONTROLLER",
-            "listeners": f"PLAINTEXT://{self.plain},SSL://{self.secure},CONTROLLER://{controller}",
+            "listeners": f"PLAINTEXT://{self.plain[node]},SSL://{self.secure[node]},CONTROLLER://{controller}",
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
             "ssl.keystore.type": "PEM",
             "ssl.keystore.location": site.write("kafka.pem", site.key.read_text() + site.certificate.read_text()),
-            "log.dirs": self.data,
+            "log.dirs": self.data / str(node),
             "auto.create.topics.enable": "false",
-            "offsets.topic.replication.factor": 1,
-            "share.coordinator.state.topic.replication.factor": 1,
-            "share.coordinator.state.topic.min.isr": 1,
+            "min.insync.replicas": majority,
+            "offsets.topic.replication.factor": nodes,
+            "share.coordinator.state.topic.replication.factor": nodes,
+            "share.coordinator.state.topic.min.isr": majority,
             # The most that Kafka allows. By default, a partition has only 2,000 messages with its consumers.
             "group.share.partition.max.record.locks": 10_000,
             "group.share.max.partition.max.record.locks": 10_000,
@@ -143,6 +150,7 @@ class Kafka:
             # The default buffers are smaller than a batch.
             "socket.send.buffer.bytes": -1,
             "socket.receive.buffer.bytes": -1,
+            "replica.socket.receive.buffer.bytes": -1,
             # These only shorten the time between turns.
             "offsets.topic.num.partitions": 1,
             "share.coordinator.state.topic.num.partitions": 1,
@@ -154,13 +162,13 @@ class Kafka:
         }
 
     def __call__(self, load: Load, synced: bool = False, shared: bool = False) -> Figures:
-        endpoint = self.secure if load.tls else self.plain
+        endpoint = ",".join(self.secure if load.tls else self.plain)
         topic = self.topics[synced, shared].settings(load)
         figures = self.client.turn(
-            self.server, load, endpoint=endpoint, synced=int(synced), shared=int(shared), **topic
+            self.servers, load, endpoint=endpoint, synced=int(synced), shared=int(shared), **topic
         )
-        settle([self.server, self.client.process])
-        return figures | {"deleting": not any(self.data.glob(f"{topic['topic']}-*/{0:020}.log"))}
+        settle([*self.servers, self.client.process])
+        return figures | {"deleting": not any(self.data.glob(f"*/{topic['topic']}-*/{0:020}.log"))}
 
 
 class RocketMq:
@@ -219,7 +227,7 @@ class RocketMq:
         ended = threading.Event()
         threading.Thread(target=self._age_files, args=[ended], daemon=True).start()
         try:
-            figures = self.client.turn(self.server, load, endpoint=self.names, create_at=self.broker)
+            figures = self.client.turn([self.server], load, endpoint=self.names, create_at=self.broker)
         finally:
             ended.set()
         settle([self.server, self.client.process])
@@ -236,21 +244,30 @@ class RocketMq:
 class Nats:
     """JetStream with file storage and its default syncs, which sends do not wait for."""
 
-    def __init__(self, site: Site) -> None:
-        self.endpoint, program = free_address(), install.nats() / "nats-server"
+    def __init__(self, site: Site, nodes: int) -> None:
+        self.endpoints, self.routes = ([free_address() for _ in range(nodes)] for _ in range(2))
+        self.servers = [self._start(site, f"nats{nodes}-{node}", node) for node in range(nodes)]
+        self.topic = RowTopic()
+        self.client = Client(site, f"nats{nodes}-client", install.nats() / "nats-turns")
+        self.version = f"NATS {run(install.nats() / 'nats-server', '--version').split()[-1].removeprefix('v')}"
+        for server in self.servers:
+            server.wait_for_log("Server is ready" if nodes == 1 else "metadata leader")
+
+    def _start(self, site: Site, name: str, node: int) -> Process:
         settings = {
-            "listen": self.endpoint,
-            "jetstream": {"store_dir": str(site.folder / "nats")},
+            "server_name": name,
+            "listen": self.endpoints[node],
+            "jetstream": {"store_dir": str(site.folder / name)},
             "tls": {"cert_file": str(site.certificate), "key_file": str(site.key)},
             "allow_non_tls": True,
         }
-        self.server = site.start("nats", program, "-c", site.write("nats.conf", json.dumps(settings, indent=1)))
-        self.topic = RowTopic()
-        self.client = Client(site, "nats-client", install.nats() / "nats-turns")
-        self.version = f"NATS {run(program, '--version').split()[-1].removeprefix('v')}"
-        self.server.wait_for_log("Server is ready")
+        if len(self.routes) > 1:
+            routes = [f"nats://{route}" for route in self.routes]
+            settings["cluster"] = {"name": "versus", "listen": self.routes[node], "routes": routes}
+        file = site.write(f"{name}.conf", json.dumps(settings, indent=1))
+        return site.start(name, install.nats() / "nats-server", "-c", file)
 
     def __call__(self, load: Load) -> Figures:
-        figures = self.client.turn(self.server, load, endpoint=self.endpoint, **self.topic.settings(load))
-        settle([self.server])
+        figures = self.client.turn(self.servers, load, endpoint=self.endpoints[0], **self.topic.settings(load))
+        settle(self.servers)
         return figures
