@@ -87,12 +87,12 @@ class Storm {
       if (replica->node != nullptr) replica->node->Resume();
     }
     // Faults that were ordered may still strike.
-    for (int i = 0; i < 600 && problems.empty(); ++i) {
+    for (int i = 0; i < 500 && problems.empty(); ++i) {
       for (const auto& [id, replica] : group.replicas)
         if (replica->node == nullptr) Restart(id);
       RestartFaulted();
       TakeInTheEmpty();
-      Run(absl::Milliseconds(100));
+      Run(absl::Milliseconds(120));  // more than a tick, after which followers know of the last commit
       if (i > 20 && AllAgree()) break;
       Append();
     }
