@@ -2,6 +2,7 @@
 
 #include "services/common/base/errors.h"
 #include "services/common/base/status_fields.h"
+#include "services/v2/doctor_id.h"
 
 namespace fulmar::v2edge {
 namespace {
@@ -35,7 +36,7 @@ common::Counter& RpcMetrics::Rpc::CounterOf(int v2_code) {
 void RpcMetrics::NoteAnswer(const CallInfo& caller, const Wish& wish, int v2_code, std::string_view text, Reason reason) {
   constexpr int kNoMessageCame = 40401;
   if (v2_code == kV2Ok || v2_code == kNoMessageCame || v2_code == 0 || caller.is_passed_on || refusals_ == nullptr) return;
-  if (caller.client_id.starts_with("fulmarctl-doctor@")) return;  // It only wants to know what the answer is.
+  if (caller.client_id.starts_with(kDoctorIdPrefix)) return;  // It only wants to know what the answer is.
   refusals_->Count({.wish = wish,
                     .reason = reason == Reason::kOverQuota ? kOverQuota : V2CodeName(v2_code),
                     .error = text,

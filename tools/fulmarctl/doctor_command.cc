@@ -19,6 +19,7 @@
 #include "services/common/system/system_clock.h"
 #include "services/mirror/caller.h"
 #include "services/mirror/loose_json.h"
+#include "services/v2/doctor_id.h"
 #include "tools/fulmarctl/cluster_report.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/dedup_warning.h"
@@ -263,7 +264,7 @@ void LookAsOperator(Session& session, const std::string& topic, Findings& findin
 
 absl::Status Examine(SessionOptions options, std::string topic, bool json) {
   // Servers do not count the refusals of such a client, so the examination does not change the cluster's health.
-  options.client_id = absl::StrCat("fulmarctl-doctor@", absl::Hex(absl::ToUnixMicros(absl::Now())));
+  options.client_id = absl::StrCat(v2edge::kDoctorIdPrefix, absl::Hex(absl::ToUnixMicros(absl::Now())));
   Session session(std::move(options));
   Findings findings(json);
   if (!Reached(session, session.options().endpoint, "the endpoint", findings)) return findings.End();
