@@ -64,32 +64,35 @@ bool HasLostSubscription(ShardContext& context, const MessageSource& retry) {
   return retry.generation < generation && absl::FromUnixMillis(retry.since_ms) < index::TimeOfVersion(generation);
 }
 
-bool EndsWithSubscription(ShardContext& context, const MessageView& message, const MessageSource& source) {
-  if (!HasLostSubscription(context, source)) return false;
-  if (context.state.deleted_topics().contains(source.topic_id))
-    NoteSkipped(context, {source.topic_id, {message.topic_id, message.queue}}, message.offset);
-  return true;
-}
-
-bool EndsWithSubscription(ShardContext& context, const MessageView& message, int64_t entered_ms) {
-  const std::optional<MessageSource> source = SourceIfCopy(context, message, entered_ms);
-  return source && EndsWithSubscription(context, message, *source);
-}
-
-bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source) {
-  if (EndsWithSubscription(context, message, source)) return true;
+std::optional<EarlyEnd> EarlyEndOf(ShardContext& context, const MessageView& message, const MessageSource& source) {
+  if (HasLostSubscription(context, source)) {
+    EarlyEnd end{.outcome = index::Outcome::kSkipped, .note = ""};
+    if (context.state.deleted_topics().contains(source.topic_id))
+      end.note = EncodeSkip(context, {source.topic_id, {message.topic_id, message.queue}}, message.offset);
+    return end;
+  }
   const int64_t now_ms = absl::ToUnixMillis(context.env.clock.Now());
   const Topic* const topic = context.state.FindTopic(source.topic);
-  if (topic != nullptr && ExpiredByTopic(topic->definition, source.since_ms, now_ms)) return true;
+  if (topic != nullptr && ExpiredByTopic(topic->definition, source.since_ms, now_ms)) return EarlyEnd();
   MessageView as_read = message;
   if (!source.topic.starts_with(index::kDeadLetterPrefix)) as_read.origin_topic = {};
-  return ExpiredByItself(as_read, source.since_ms, now_ms);
+  if (ExpiredByItself(as_read, source.since_ms, now_ms)) return EarlyEnd();
+  return std::nullopt;
 }
 
-bool HasExpired(ShardContext& context, const MessageView& message, int64_t entered_ms) {
-  if (const auto source = SourceIfCopy(context, message, entered_ms)) return HasExpired(context, message, *source);
-  if (!FindUserProperty(message.user, kTtlProperty)) return false;  // most messages need no look at the clock
-  return ExpiredByItself(message, entered_ms, absl::ToUnixMillis(context.env.clock.Now()));
+std::optional<EarlyEnd> EarlyEndOf(ShardContext& context, const MessageView& message, int64_t entered_ms) {
+  if (const auto source = SourceIfCopy(context, message, entered_ms)) return EarlyEndOf(context, message, *source);
+  if (!FindUserProperty(message.user, kTtlProperty)) return std::nullopt;  // most messages need no look at the clock
+  if (ExpiredByItself(message, entered_ms, absl::ToUnixMillis(context.env.clock.Now()))) return EarlyEnd();
+  return std::nullopt;
+}
+
+void WriteNoteOf(ShardContext& context, const EarlyEnd& end, index::DoneStatus done) {
+  if (end.note.empty()) return std::move(done)(absl::OkStatus());
+  context.log->Append(log::RecordType::kProgressBatch, end.note, log::Durability::kSync, log::AppendClass::kInternal,
+                      [done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
+                        std::move(done)(place.status());
+                      });
 }
 
 }  // namespace fulmar::broker

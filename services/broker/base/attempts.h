@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_BASE_ATTEMPTS_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "services/broker/base/shard_context.h"
@@ -26,17 +27,23 @@ std::string EncodeRetry(ShardContext& context, const MessageView& message, Messa
 MessageSource WithPresentName(ShardContext& context, MessageSource source);
 // Whether the subscription of a retry was deleted, alone or with its topic or group. A later one does not inherit it.
 bool HasLostSubscription(ShardContext& context, const MessageSource& retry);
-// The same for a message in a queue, which the caller then skips. If its topic can come back, the log first notes that
-// for ReturningRetries. So it does not matter when, or in which order, a shard hears of deletions.
-bool EndsWithSubscription(ShardContext& context, const MessageView& message, const MessageSource& source);
-bool EndsWithSubscription(ShardContext& context, const MessageView& message, int64_t entered_ms);
 
-// Whether its own time to live, or that of its topic, is over. Both run on through all retries. A retry that has lost
-// its subscription has no time left either.
-bool HasExpired(ShardContext& context, const MessageView& message, const MessageSource& source);
+// Why a message gets no further attempt.
+struct EarlyEnd {
+  // kSkipped: it is a retry that has lost its subscription.
+  // kExpired: its own time to live, or that of its topic, is over. Both run on through all retries.
+  index::Outcome outcome = index::Outcome::kExpired;
+  // A record that the log must have before the message is skipped, or empty. ReturningRetries needs it if the retry's
+  // topic comes back. So it does not matter when, or in which order, a shard hears of deletions.
+  std::string note;
+};
+// Nullopt: the message goes on. This changes nothing.
+std::optional<EarlyEnd> EarlyEndOf(ShardContext& context, const MessageView& message, const MessageSource& source);
 // The same for a stored message, which came into its queue at `entered_ms`. The time to live of that queue's topic
 // needs no body, so callers ask ExpiredByTopic() before they read one.
-bool HasExpired(ShardContext& context, const MessageView& message, int64_t entered_ms);
+std::optional<EarlyEnd> EarlyEndOf(ShardContext& context, const MessageView& message, int64_t entered_ms);
+// `done` runs when the note is durable, or at once if there is none. After an error, the message must stay open.
+void WriteNoteOf(ShardContext& context, const EarlyEnd& end, index::DoneStatus done);
 
 }  // namespace fulmar::broker
 

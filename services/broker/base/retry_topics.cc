@@ -49,19 +49,15 @@ std::vector<const Topic*> SourcesOfRetries(ShardContext& context, const Topic& r
   return sources;
 }
 
-void NoteSkipped(ShardContext& context, const index::RetriesNote& note, int64_t offset) {
+std::string EncodeSkip(const ShardContext& context, const index::RetriesNote& note, int64_t offset) {
   const uint64_t logged = LoggedSequence(context, note);
-  index::QueueProgress row = index::RowOfRetriesNote(note, offset);
-  row.sequence = (logged | kOffsetBits) - std::min(static_cast<uint64_t>(offset), kOffsetBits - 1);
-  if (row.sequence <= logged) return;
-  context.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch({index::Encode(row)}),
-                      log::Durability::kSync, log::AppendClass::kInternal,
-                      [](const absl::StatusOr<log::RecordPlace>& /*place*/) {});
+  const uint64_t sequence = (logged | kOffsetBits) - std::min(static_cast<uint64_t>(offset), kOffsetBits - 1);
+  return sequence <= logged ? "" : EncodeProgressBatch({index::Encode(index::RowOfRetriesNote(note, sequence))});
 }
 
 std::string EncodeRemoval(const ShardContext& context, const index::RetriesNote& note) {
-  index::QueueProgress row = index::RowOfRetriesNote(note, std::nullopt);
-  row.sequence = (LoggedSequence(context, note) | kOffsetBits) + 1;
+  index::QueueProgress row = index::RowOfRetriesNote(note, (LoggedSequence(context, note) | kOffsetBits) + 1);
+  row.deleted = true;
   return EncodeProgressBatch({index::Encode(row)});
 }
 

@@ -19,8 +19,9 @@ Topic* FindRetryTopic(ShardContext& context, std::string_view group);
 // The topics whose retries this one may hold, also deleted ones. It is empty if this is no retry topic.
 std::vector<const Topic*> SourcesOfRetries(ShardContext& context, const Topic& retries);
 
-// Appends a note that the retry at this offset is skipped, unless the log knows of an earlier one.
-void NoteSkipped(ShardContext& context, const index::RetriesNote& note, int64_t offset);
+// The body of the record that notes the retry at this offset as skipped. It is empty if the log has noted that one or
+// an earlier one.
+std::string EncodeSkip(const ShardContext& context, const index::RetriesNote& note, int64_t offset);
 // The body of the record that removes such a note.
 std::string EncodeRemoval(const ShardContext& context, const index::RetriesNote& note);
 // The offset in such a note, if the log has one.

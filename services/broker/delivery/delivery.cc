@@ -592,7 +592,7 @@ bool Delivery::IsPlain(const TakenMessage& taken, const WaitingReceive& receive)
   const index::QueueId queue = taken.queue->queue.id;
   if (!IsRecordOf(taken.body.view(), queue.topic_id, queue.queue, taken.offset)) return false;
   const MessageParts parts = PartsOfRecord(taken.body.view());
-  // Otherwise HasExpired() has something to look at.
+  // Otherwise EarlyEndOf() has something to look at.
   return parts.origin_topic.empty() && (parts.user.empty() || !FindUserProperty(parts.user, kTtlProperty).has_value());
 }
 
@@ -611,12 +611,18 @@ bool Delivery::Admit(const TakenMessage& taken, const WaitingReceive& receive, i
     if (!queue.progress.IsHeld(taken.offset, taken.hold)) return false;
     queue.progress.Release(taken.offset, now_ms, now_ms);  // its turn comes later
     changes_.Changed(queue);
-  } else if (EndsWithSubscription(context_, *message, taken.visible_since_ms)) {
-    Skip(queue, taken.offset, index::Outcome::kSkipped);
-  } else if (HasExpired(context_, *message, taken.visible_since_ms)) {
+  } else if (const std::optional<EarlyEnd> end = EarlyEndOf(context_, *message, taken.visible_since_ms); !end) {
+    return true;
+  } else if (end->outcome == index::Outcome::kExpired) {
     Expire(queue, taken.offset);
   } else {
-    return true;
+    WriteNoteOf(context_, *end, [this, place = queue.subscription.id, number = queue.queue.id.queue, offset = taken.offset, hold = taken.hold](const absl::Status& noted) {
+      SubscribedQueue* const held_in = QueueIn(consumers_.Find(place), number);
+      if (held_in == nullptr || !held_in->progress.IsHeld(offset, hold)) return;
+      if (noted.ok()) return Skip(*held_in, offset, index::Outcome::kSkipped);
+      held_in->progress.Release(offset, context_.NowMs(), context_.NowMs() + absl::ToInt64Milliseconds(context_.options.unreadable_retry));
+      changes_.Changed(*held_in);
+    });
   }
   return false;
 }

@@ -81,7 +81,8 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
     loan.given_to = queue->queue.counters.next;
     return queue;
   }
-  // The client is older than all messages of a new topic. In one that has come back, it has its progress.
+  // The client is older than all messages of a new topic. In one that has come back, it has its progress. Ids do
+  // not tell the two apart: a deleted subscription leaves them as they were, and `undelete --replace` changes them.
   if (EachGetsAll(group) && queue->progress.counts().ended[index::Outcome::kAcknowledged] == 0) {
     queue->ResetTo(context_, queue->queue.counters.min);
     changes_.Changed(*queue);

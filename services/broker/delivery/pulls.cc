@@ -259,17 +259,22 @@ void Pulls::Finish(uint64_t id) {
       context_.observer().OnUnreadable();
       return Fail(it, errors::InternalServerError(absl::StrCat("message ", delivered.offset, " cannot be read: ", message.status().message())));
     }
-    if (may_stop && MustStop(pull.command, *own, delivered.offset, {.tag_hash = message->tag_hash, .view = &*message}) &&
-        !HasExpired(context_, *message, pull.visible_since_ms[i])) {
+    const std::optional<EarlyEnd> end = EarlyEndOf(context_, *message, pull.visible_since_ms[i]);
+    if (end && !end->note.empty() && !pull.command.archives) {  // the client must not be led past it yet
+      pull.next = delivered.offset;
+      if (good.empty()) return ReadAfterNote(id, *end);
+      break;
+    }
+    if (may_stop && MustStop(pull.command, *own, delivered.offset, {.tag_hash = message->tag_hash, .view = &*message}) && !end) {
       pull.next = delivered.offset;
       pull.stopped = true;
       break;
     }
     if (!pull.command.filter.takes_all() && !pull.command.filter.Matches(*message)) {
       PassOver(own, delivered.offset, Why::kFiltered);
-    } else if (!pull.command.archives && EndsWithSubscription(context_, *message, pull.visible_since_ms[i])) {
+    } else if (!pull.command.archives && end && end->outcome == index::Outcome::kSkipped) {
       if (own != nullptr && !own->progress.Done(delivered.offset)) own->progress.NotePassedOver(delivered.offset, index::Outcome::kSkipped);
-    } else if (!pull.command.archives && HasExpired(context_, *message, pull.visible_since_ms[i])) {
+    } else if (!pull.command.archives && end) {
       PassOver(own, delivered.offset, Why::kExpired);
     } else if (KnownFilterOf(pull.command) == nullptr && own != nullptr &&
                own->subscription.takers.AllRefuse({.tag_hash = message->tag_hash, .view = &*message})) {
@@ -297,6 +302,17 @@ void Pulls::Finish(uint64_t id) {
     return ReadSoon(id);
   }
   Park(id);
+}
+
+void Pulls::ReadAfterNote(uint64_t id, const EarlyEnd& end) {
+  pulls_.find(id)->second->reading = true;
+  WriteNoteOf(context_, end, [this, id](const absl::Status& noted) {
+    const auto pull = pulls_.find(id);
+    if (pull == pulls_.end()) return;
+    if (!noted.ok()) return Fail(pull, noted);
+    pull->second->reading = false;
+    Read(id);
+  });
 }
 
 void Pulls::Stop(uint64_t id, SubscribedQueue& own) {

@@ -10,6 +10,7 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
+#include "services/broker/base/attempts.h"
 #include "services/broker/base/auto_create.h"
 #include "services/broker/base/client_table.h"
 #include "services/broker/groups/consumers.h"
@@ -84,6 +85,7 @@ class Pulls {
   enum class Why { kExpired, kFiltered };
   void PassOver(SubscribedQueue* own, int64_t offset, Why why);
   void Finish(uint64_t id);
+  void ReadAfterNote(uint64_t id, const EarlyEnd& end);
   // The message at `pull.next` is for other members. The client's offset must not pass it.
   void Stop(uint64_t id, SubscribedQueue& own);
   // Waits for more, or answers when its time is over.

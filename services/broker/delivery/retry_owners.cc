@@ -265,10 +265,14 @@ void RetryOwners::Note(const BookPtr& book, Where where, int64_t entered_ms, std
   const MessageSource source = WithPresentName(context_, SourceOf(*message, retries->topic_name(), entered_ms));
   if (where.queue == Where::kDelayed && HasLostSubscription(context_, source))
     return EndDelayed(book, where.id, source.topic_id);
-  if (EndsWithSubscription(context_, *message, source)) {
-    SubscribedQueue& queue = retries->queues().At(where.queue);
-    if (queue.progress.MarkDone(where.at, index::Outcome::kSkipped)) changes_.Changed(queue);
-    return;
+  if (const auto end = EarlyEndOf(context_, *message, source); end && end->outcome == index::Outcome::kSkipped) {
+    const auto skip = [this, book, where](const absl::Status& noted) {
+      SubscribedQueue* const queue = noted.ok() ? QueueIn(consumers_.Find(book->place), where.queue) : nullptr;
+      if (queue != nullptr && queue->progress.MarkDone(where.at, index::Outcome::kSkipped)) changes_.Changed(*queue);
+      EndRead(book);
+    };
+    ++book->open_reads;
+    return WriteNoteOf(context_, *end, life_.Bind(skip));
   }
   const Topic* const topic = context_.state.FindTopic(source.topic);
   if (topic == nullptr || topic == retries->topic) return;

@@ -54,8 +54,8 @@ void DeadLetters::OnBody(const Key& key, absl::StatusOr<common::SharedBytes> bod
   if (queue == nullptr) return Finish(key, End::kFailed, errors::ConsumerGroupNotFound("the topic or group was deleted"));
   if (!body.ok()) return Finish(key, absl::IsNotFound(body.status()) ? End::kGone : End::kFailed, body.status());
   const absl::StatusOr<MessageView> message = ParseMessageRecord(body->view());
-  if (message.ok() && moving_.at(key).may_expire && HasExpired(context_, *message, moving_.at(key).visible_since_ms)) {
-    return Finish(key, End::kExpired, absl::OkStatus());
+  if (const auto end = message.ok() && moving_.at(key).may_expire ? EarlyEndOf(context_, *message, moving_.at(key).visible_since_ms) : std::nullopt) {
+    return WriteNoteOf(context_, *end, [this, key](const absl::Status& noted) { Finish(key, noted.ok() ? End::kExpired : End::kFailed, noted); });
   }
   definitions_.WithDeadLetterTopic(queue->subscription.group_name(), [this, key, body = *std::move(body)](absl::StatusOr<Topic*> topic) {
     if (!topic.ok()) return Finish(key, End::kFailed, topic.status());

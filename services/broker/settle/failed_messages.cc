@@ -194,9 +194,9 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
                        .queue = failure.queue,
                        .group = group.name,
                        .generation = failure.generation};
-  if (failure.if_expired == IfExpired::kEnd && HasExpired(context_, message, source)) {
+  if (const auto end = EarlyEndOf(context_, message, source); end && failure.if_expired == IfExpired::kEnd) {
     context_.observer().OnExpired(CountedTopic(context_, failure.topic), group.name, 1);
-    return ThenNote(failure, index::Outcome::kExpired, std::move(done))(absl::OkStatus());
+    return WriteNoteOf(context_, *end, ThenNote(failure, index::Outcome::kExpired, std::move(done)));
   }
   const bool is_last =
       failure.delay_level < 0 || AttemptsAreUsedUp(group.retry, failure.failures, failure.client_retries);

@@ -14,7 +14,7 @@
 namespace fulmar::broker {
 
 // Stores the retries of a deleted topic again when that comes back. They share their queue with the group's other
-// retries, so they were skipped meanwhile. A note in the log says where that began (EndsWithSubscription()).
+// retries, so they were skipped meanwhile. A note in the log says where that began (EarlyEnd::note).
 // Crash: the note stays until all are stored, so the next leader repeats the work.
 class ReturningRetries {
  public:

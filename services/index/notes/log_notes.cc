@@ -42,11 +42,10 @@ QueueProgress NamesNote(Term term) {
   return note;
 }
 
-QueueProgress RowOfRetriesNote(RetriesNote note, std::optional<int64_t> offset) {
+QueueProgress RowOfRetriesNote(RetriesNote note, uint64_t sequence) {
   QueueProgress row;
   row.group = absl::StrCat(kRetriesNotePrefix, note.deleted_topic, " ", note.retries.topic_id, " ", note.retries.queue);
-  row.cursor = offset.value_or(0);
-  row.deleted = !offset.has_value();
+  row.sequence = sequence;
   return row;
 }
 

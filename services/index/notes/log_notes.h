@@ -44,12 +44,12 @@ inline constexpr char kNamesGroup[] = "(names)";
 QueueProgress NamesNote(Term term);
 
 // The first retry of a deleted topic that was skipped in a queue of a retry topic (broker/settle/returning_retries.h).
-// The row's cursor has the offset. Without one, the note is removed.
+// The row's sequence has the offset.
 struct RetriesNote {
   uint32_t deleted_topic = 0;
   QueueId retries;
 };
-QueueProgress RowOfRetriesNote(RetriesNote note, std::optional<int64_t> offset);
+QueueProgress RowOfRetriesNote(RetriesNote note, uint64_t sequence);
 // Nullopt: the row with this group is no such note.
 std::optional<RetriesNote> RetriesNoteOfGroup(const std::string& group);
 inline constexpr char kRetriesNotePrefix[] = "(retries) ";
