@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/claimed_places.h"
-#include "services/broker/groups/foreign_progress.h"
+#include "services/broker/groups/group_start.h"
 #include "services/broker/shard_impl.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/errors.h"
@@ -32,12 +32,12 @@ const index::QueueProgress* FindQueue(const std::vector<index::QueueProgress>& m
 
 // A service with older data still has the progress of a deleted group or subscription. Its sequence goes on counting,
 // or the service would take the next copies for late ones.
-void VoidOutlived(ShardState& state, const PlaceId& place, std::vector<index::QueueProgress>& copies) {
-  const Group* const group = state.FindStoredGroup(place.group);
+void VoidOutlived(ShardContext& context, const PlaceId& place, std::vector<index::QueueProgress>& copies) {
+  const Group* const group = context.state.FindStoredGroup(place.group);
   if (group == nullptr) return;
-  const uint64_t generation = state.subscriptions().GenerationOf(group->definition, place.topic_id);
+  const uint64_t generation = context.state.subscriptions().GenerationOf(group->definition, place.topic_id);
   for (index::QueueProgress& copy : copies)
-    copy.deleted |= (copy.generation != 0 && copy.generation < generation) || IsOfYoungerGroup(state, *group, copy);
+    copy.deleted |= (copy.generation != 0 && copy.generation < generation) || !IsProgressOf(context, *group, copy);
 }
 
 // Adds `own` to the `copies` of the same place, so that each counts more than all others of its queue.
@@ -278,7 +278,7 @@ void ShardImpl::Adopt(const PlaceId& place, std::vector<index::QueueProgress> cl
   if (stored != nullptr && stored->removed) claimed.clear();
   std::erase_if(claimed, index::IsReaderElsewhere);
   std::vector<index::QueueProgress> kept = index::MergeChanges(std::move(claimed));
-  VoidOutlived(context_.state, place, kept);
+  VoidOutlived(context_, place, kept);
   std::vector<index::QueueProgress> logged = index::MergeChanges(LoggedCopiesOf(context_.state, place, kept));
   for (index::QueueProgress& copy : logged) {
     const index::QueueProgress* const other = FindQueue(kept, copy.queue);

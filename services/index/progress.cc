@@ -35,7 +35,7 @@ constexpr uint8_t kAutoRenew = 1, kWaitingRetry = 2, kAcknowledged = 4, kBatch =
 constexpr std::array<uint8_t, kWithCounts + 1> kKnown = {0, kDeleted, kDeleted | kOrdered, 31, 31, 31};
 constexpr std::array<uint8_t, kWithCounts + 1> kKnownOfMessage = {0, 7, 7, 31, 31, 255};
 constexpr int kOutcomeShift = 5;  // no message waits to count as Outcome::kRetried, so three bits are enough
-constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102, kFailedField = 103;
+constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102, kFailedField = 103, kGroupIdField = 104;
 
 void WriteCounts(const QueueCounts& counts, std::string& bytes) {
   wire::Writer out(bytes);
@@ -82,6 +82,7 @@ void WriteLines(const std::vector<SavedLine>& lines, std::string& bytes) {
 void WriteBasis(const QueueProgress& progress, std::string& bytes) {
   wire::Writer out(bytes);
   out.NumberIfSet(kGenerationField, static_cast<int64_t>(progress.generation));
+  out.NumberIfSet(kGroupIdField, static_cast<int64_t>(progress.group_id));
   if (progress.start) out.Number(kStartField, *progress.start == absl::InfinitePast() ? 0 : Sum(absl::ToUnixMicros(*progress.start), 1));
 }
 
@@ -104,6 +105,7 @@ void ReadFailed(std::string_view bits, std::vector<InFlight>& in_flight) {
 bool ReadTaggedFields(std::string_view bytes, QueueProgress& progress) {
   for (wire::Reader in(bytes); in.Next();) {
     if (in.Is(wire::WireType::kVarint) && in.field() == kGenerationField) progress.generation = in.varint();
+    if (in.Is(wire::WireType::kVarint) && in.field() == kGroupIdField) progress.group_id = in.varint();
     if (in.Is(wire::WireType::kVarint) && in.field() == kStartField)
       progress.start = in.varint() == 0 ? absl::InfinitePast() : TimeFromMicros(static_cast<int64_t>(in.varint() - 1));
     if (in.Is(wire::WireType::kBytes) && in.field() == kFailedField) ReadFailed(in.bytes(), progress.in_flight);
@@ -165,6 +167,7 @@ void PutIn(QueueProgress& whole, absl::Span<const QueueProgress> changes) {
     whole.seen = copy.seen;
     whole.counts = copy.counts;
     whole.generation = copy.generation;
+    whole.group_id = copy.group_id;
     whole.start = copy.start;
     if (!copy.members.empty()) whole.members = copy.members;  // earlier versions wrote them only in whole copies
   }
@@ -292,7 +295,7 @@ std::string Encode(const QueueProgress& progress) {
 
 size_t MaxEncodedBytes(const QueueProgress& progress) {
   constexpr size_t kVarint = 10;
-  size_t members = progress.counts ? (kFirstOutcomeField + kOutcomes) * (1 + kVarint) + 3 * (2 + kVarint) + progress.in_flight.size() / 8 + 1 : 0;
+  size_t members = progress.counts ? (kFirstOutcomeField + kOutcomes) * (1 + kVarint) + 4 * (2 + kVarint) + progress.in_flight.size() / 8 + 1 : 0;
   for (const MemberWish& member : progress.members) members += 1 + 2 * kVarint + member.expression.size();
   size_t lines = 2 * kVarint;
   for (const SavedLine& line : progress.lines) lines += (3 + line.offsets.size()) * kVarint;

@@ -81,6 +81,7 @@ struct QueueProgress {
   std::vector<SavedLine> lines = {};  // stored only beside `counts`. They save the next leader asking the index, and may be left out
   uint64_t generation = 0;            // stored only beside `counts`: SubscriptionTable::GenerationOf() of what it belongs to; 0: unknown
   std::optional<absl::Time> start = {};  // stored only beside `counts`: it has offered all messages that were stored since then
+  uint64_t group_id = 0;              // from format version 3 on: IdOf() its group, because names change hands; 0: unknown
   friend bool operator==(const QueueProgress&, const QueueProgress&) = default;
 };
 

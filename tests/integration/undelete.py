@@ -325,6 +325,29 @@ def _(context):
     gets(shards, "t", "g", "new")
 
 
+@case("undelete: a restored offset service gives a group no progress of a namesake that was purged")
+def _(context):
+    shards = Shards(context, "a")
+    broker = shards.brokers["a"]
+    shards.ctl("group", "create", "g")
+    shards.ctl("send", "t", "for both")
+    shards.ctl("group", "delete", "g")
+    gets(shards, "t", "g", "for both")
+    broker.stop()  # It writes all its progress.
+    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
+    broker.start()
+    shards.ctl("group", "delete", "g", "--force", "--purge")
+    shards.ctl("group", "undelete", "g")
+    gets(broker, "other", "g")  # The shard has followed both changes.
+    broker.stop()
+
+    lose_offset_data(context, shards, "copy")
+    shards.offset.start()
+    broker.start()
+
+    gets(broker, "t", "g", "for both")
+
+
 @case("undelete: a shard that is restored from before a deletion gives no message to the wrong topic")
 def _(context):
     shards = Shards(context, "a")

@@ -319,6 +319,11 @@ bool Consumers::ContinueAdopted(Subscription& subscription, Queue& queue, int64_
   if (adopted_.empty()) return false;
   const auto adopted = adopted_.find({subscription.group_name(), queue.id, std::string(subscription.client_id()), 0});
   if (adopted == adopted_.end()) return false;
+  if (!IsProgressOf(context_, *subscription.group, adopted->second)) {  // the shard has heard of the group after its claim
+    first_sequence_ = std::max(first_sequence_, adopted->second.sequence);
+    adopted_.erase(adopted);
+    return false;
+  }
   SubscribedQueue& made = AddQueue(subscription, queue, own_start, BasisOfAdopted(adopted->second, basis));
   index::CutAt(queue.counters.next, adopted->second);
   Restore(made, adopted->second);

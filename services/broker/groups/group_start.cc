@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "services/index/deleted.h"
+
 namespace fulmar::broker {
 namespace {
 
@@ -34,6 +36,14 @@ std::optional<Basis> BasisOfNewPlace(const ShardContext& context, const Group& g
   if (topic.definition.name.starts_with(index::kRetryPrefix)) return std::nullopt;
   const uint32_t id = topic.definition.topic_id;
   return Basis{context.state.subscriptions().GenerationOf(group.definition, id), StartTimeOf(context, group, id)};
+}
+
+bool IsProgressOf(const ShardContext& context, const Group& group, const index::QueueProgress& progress) {
+  if (progress.group_id != 0) return progress.group_id == index::IdOf(group.definition);
+  // It is from before format version 3, when every group still had its first name.
+  const bool has_first_name = group.definition.id == 0;
+  return has_first_name ||
+         progress.generation <= context.state.subscriptions().GenerationOf(group.definition, progress.topic_id);
 }
 
 // "Latest" is when the group was made: what came since is for it, though nobody consumed.

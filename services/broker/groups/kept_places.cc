@@ -5,7 +5,8 @@
 #include <vector>
 
 #include "services/broker/groups/consumers.h"
-#include "services/broker/groups/foreign_progress.h"
+#include "services/broker/groups/group_start.h"
+#include "services/index/deleted.h"
 
 namespace fulmar::broker {
 namespace {
@@ -82,8 +83,9 @@ Consumers::Ended Consumers::RenameGroup(const std::string& from, const Group& gr
   Adopted all;
   for (const std::string& of : {name, from}) {
     for (index::QueueProgress& copy : TakeWaitingOf(of)) {
-      if (IsOfYoungerGroup(context_.state, group, copy)) continue;
+      if (!IsProgressOf(context_, group, copy)) continue;
       copy.group = name;
+      copy.group_id = index::IdOf(group.definition);
       index::QueueProgress& newest = all[RowOfCopy(copy)];
       if (newest.sequence <= copy.sequence) newest = std::move(copy);
     }

@@ -9,6 +9,7 @@
 #include "services/common/base/errors.h"
 #include "services/common/monitoring/log.h"
 #include "absl/strings/str_cat.h"
+#include "services/index/deleted.h"
 #include "services/index/notes/log_notes.h"
 
 namespace fulmar::broker {
@@ -170,6 +171,7 @@ void ProgressFlusher::SaveMembers(SubscribedQueue& queue, index::QueueProgress& 
     entry.generation = basis ? basis->generation : context_.state.subscriptions().GenerationOf(queue.subscription.group->definition, queue.queue.id.topic_id);
     if (basis) entry.start = basis->start;
   }
+  if (context_.state.format_version() >= kFormatWithUndelete) entry.group_id = index::IdOf(queue.subscription.group->definition);
   queue.fallbacks.SaveTo(entry);
   queue.dismissals.SaveTo(entry);
   queue.reset_mark.SaveTo(entry, context_.term, context_.serials);
