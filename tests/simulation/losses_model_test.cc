@@ -21,6 +21,7 @@
 #include "absl/strings/str_join.h"
 #include "services/broker/api/audits.h"
 #include "services/broker/state/message_record.h"
+#include "services/broker/testing/channel_messages.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/sim/test_seed.h"
 #include "services/index/deleted.h"
@@ -46,7 +47,8 @@ enum class Waiting { kAsBuilt, kNotAfterLoss, kNotForNames };
 
 class LossesRun {
  public:
-  LossesRun(uint64_t seed, Waiting waiting) : waiting_(waiting), cluster_(seed, Options()) {
+  LossesRun(uint64_t seed, Waiting waiting)
+      : waiting_(waiting), has_channels_(seed % 2 == 0), cluster_(seed, Options()) {
     timers_ = std::make_unique<sim::SimExecutor>(cluster_.service().scheduler(), "links");
     for (size_t shard = 0; shard < kShards; ++shard) {
       links_[shard] = std::make_unique<SwitchedLink>(*timers_, GrowingCluster::NameOf(shard));
@@ -174,6 +176,7 @@ class LossesRun {
       return Tell("change topic ", name, ": ", cluster_.service().UpdateTopic(*topic).status().ToString());
     }
     TopicDefinition wanted{.name = name, .queues = 1, .quota = {kHugeQuota, kHugeQuota}};
+    if (has_channels_ && name == "mails") wanted.type = index::TopicType::kLite;
     if (Below(3) != 0) wanted.shards = {GrowingCluster::NameOf(Below(kShards))};
     topic = cluster_.service().Ensure(wanted);
     Tell("create topic ", name, " on ", topic.ok() ? absl::StrJoin(topic->shards, ", ") : topic.status().ToString());
@@ -237,12 +240,21 @@ class LossesRun {
                                       : index::IdOf(index::DecodeGroup(body).value());
   }
 
+  bool IsLiteAt(size_t shard, const std::string& name) {
+    const auto row = cluster_.kv(shard).Get(index::TopicKey(name));
+    return row && index::DecodeTopic(index::DecodeStored(*row).value().body)->type == index::TopicType::kLite;
+  }
+
   void Send(const std::string& name, size_t shard) {
     if (!cluster_.runs(shard)) return;
     const std::string body = absl::StrCat("m", story_.size());
     const broker::MessageView view{.type = 1, .message_id = "id", .body = body};
     broker::SendCommand command{.client = {.client_id = "producer"}, .topic = name};
     command.messages.push_back({EncodeMessageRecord(view), std::string("id"), view.tag_hash});
+    if (IsLiteAt(shard, name)) {
+      command.type = broker::kLiteMessage;
+      command.messages.front() = broker::MessageOfChannel(Below(2) == 0 ? "a" : "b", body);
+    }
     const uint64_t before = OwnerAt(shard, DeletedRef::kTopic, name);
     const auto sent = cluster_.Ask<absl::StatusOr<std::vector<broker::SendOutcome>>>(
         [&](auto done) { cluster_.shard(shard).Send(std::move(command), done); });
@@ -260,6 +272,11 @@ class LossesRun {
                                          .group = group,
                                          .max_messages = 2,
                                          .invisible_duration = absl::Seconds(10)};
+    const broker::SubscribeChannelsCommand subscribe{
+        .client = command.client, .topic = topic, .group = group, .channels = {"a", "b"}};
+    if (IsLiteAt(shard, topic))
+      cluster_.Ask<absl::Status>([&](auto done) { cluster_.shard(shard).SubscribeChannels(subscribe, done); })
+          .IgnoreError();
     const auto got = cluster_.Ask<absl::StatusOr<std::vector<broker::Delivered>>>(
         [&](auto done) { cluster_.shard(shard).Receive(command, done); });
     if (!got.ok()) return false;
@@ -478,6 +495,7 @@ class LossesRun {
   }
 
   const Waiting waiting_;
+  const bool has_channels_;  // Then the topics that are created as "mails" are lite ones.
   common::LogCapture log_;
   GrowingCluster cluster_;
   std::unique_ptr<sim::SimExecutor> timers_;

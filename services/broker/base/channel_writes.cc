@@ -1,5 +1,7 @@
 #include "services/broker/base/channel_writes.h"
 
+#include <algorithm>
+
 #include "services/common/base/errors.h"
 
 namespace fulmar::broker {
@@ -24,6 +26,7 @@ void ChannelWrites::WriteTogether(std::vector<ChannelRow> rows) {
 
 void ChannelWrites::Write(std::vector<ChannelRow> rows) {
   constexpr size_t kRecordBytes = 64 << 10;
+  std::ranges::sort(rows, {}, &ChannelRow::key);  // Each then finds its neighbours in the processor's cache.
   for (auto row = rows.begin(); row != rows.end();) {
     std::vector<ChannelRow> some;
     for (size_t bytes = 0; row != rows.end() && bytes < kRecordBytes; ++row) {

@@ -17,7 +17,7 @@ using ChannelAction = SubscribeChannelsCommand::Action;
 // After a long outage, gRPC pauses for up to 144 s before it connects again.
 constexpr int64_t kSubscriberReturnsWithinMs = 180'000;
 // An idle one with a name of 64 bytes, in ChannelQueue and ChannelMembers.
-constexpr size_t kBytesOfSubscription = 256;
+constexpr size_t kBytesOfSubscription = 320;
 constexpr size_t kMostMovedAtOnce = 100;  // Each takes some look-ups.
 constexpr size_t kMostWaitingCalls = 1000;
 

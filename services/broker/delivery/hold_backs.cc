@@ -98,9 +98,7 @@ std::vector<HoldBack> HoldBacks::Report(const Subscription& subscription) const 
   };
   if (std::ranges::any_of(subscription.queues(), waits_for_hands)) reasons.push_back(HoldBack::kQueueChangesHands);
   const ChannelReaders* const channels = subscription.channels();
-  const bool is_asked =
-      !subscription.waiting.empty() || subscription.activity.HasReceivedAfter(context_.NowMs() - kBetweenCallsMs);
-  if (channels != nullptr && !channels->loads_from && channels->members.size() == 0 && is_asked)
+  if (channels != nullptr && !channels->loads_from && channels->members.size() == 0)
     reasons.push_back(HoldBack::kNoChannels);
   std::ranges::sort(reasons);
   return reasons;

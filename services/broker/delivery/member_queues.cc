@@ -183,7 +183,7 @@ void MemberQueues::KeepPlace(SubscribedQueue& queue) {
 absl::StatusOr<int64_t> MemberQueues::Peek(const std::string& group, const QueueName& name, const ClientRef& client) {
   FULMAR_ASSIGN_OR_RETURN(const Queue* const queue, FindQueue(context_, name.topic, name.queue));
   const Group* const known = context_.state.FindGroup(group);
-  FULMAR_RETURN_IF_ERROR(CheckReadsByOffset(context_.state, known, *queue));
+  FULMAR_RETURN_IF_ERROR(CheckReadsByOffset(context_.state, group, *queue));
   const Group by_default{};
   const Group& its_group = known != nullptr ? *known : by_default;
   if (const SubscribedQueue* const own = Find(its_group, *queue, client); own != nullptr) {
@@ -268,7 +268,7 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   const std::string& client = pull.client.client_id;
   const bool is_beyond = pull.refuse_outside && pull.offset > queue.counters.next;
   Group* const group = context_.state.FindGroup(pull.group);
-  if (!pull.only_looks) FULMAR_RETURN_IF_ERROR(CheckReadsByOffset(context_.state, group, queue));
+  if (!pull.only_looks) FULMAR_RETURN_IF_ERROR(CheckReadsByOffset(context_.state, pull.group, queue));
   SubscribedQueue* own = Of(pull, group);
   if (pull.has_queue && group != nullptr && !group->deleting) {
     const bool is_outdated =

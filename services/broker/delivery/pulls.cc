@@ -431,7 +431,7 @@ void Pulls::UpdateOffset(const ClientRef& client, const std::string& topic, cons
     if (!found.ok()) return std::move(done)(found.status());
     const absl::StatusOr<Queue*> its_queue = FindQueue(context_, topic, queue);
     if (!its_queue.ok()) return std::move(done)(its_queue.status());
-    if (absl::Status possible = CheckReadsByOffset(context_.state, *found, **its_queue); !possible.ok()) return std::move(done)(std::move(possible));
+    if (absl::Status possible = CheckReadsByOffset(context_.state, (*found)->definition.name, **its_queue); !possible.ok()) return std::move(done)(std::move(possible));
     const index::QueueCounters& counters = (*its_queue)->counters;
     if (offset < 0 || offset > counters.next) {
       return std::move(done)(errors::IllegalOffset(absl::StrCat("offset ", offset, " is not in 0 to ", counters.next)));
@@ -451,7 +451,7 @@ void Pulls::GetOffset(const ClientRef& client, const std::string& topic, const s
   const absl::StatusOr<Queue*> its_queue = FindQueue(context_, topic, queue);
   if (!its_queue.ok()) return std::move(done)(its_queue.status());
   const Group* const its_group = context_.state.FindGroup(group);
-  if (absl::Status possible = CheckReadsByOffset(context_.state, its_group, **its_queue); !possible.ok()) return std::move(done)(std::move(possible));
+  if (absl::Status possible = CheckReadsByOffset(context_.state, group, **its_queue); !possible.ok()) return std::move(done)(std::move(possible));
   const bool broadcast = its_group != nullptr && its_group->definition.mode == index::ConsumeMode::kBroadcast;
   Subscription* subscription = consumers_.Find(group, (*its_queue)->id.topic_id, broadcast ? BroadcastInstances::IdOf(client.client_id) : 0);
   if (subscription == nullptr || !consumers_.QueueOf(*subscription, queue).writes.is_worth_keeping()) {

@@ -41,11 +41,13 @@ inline absl::Status NeedsAllChannels(const index::GroupDefinition& group, const 
 }
 
 // A reader without a group passes nobody by, and neither do RocketMQ's tools, which only look.
-inline absl::Status CheckReadsByOffset(ShardState& state, const Group* group, const Queue& queue) {
-  const Topic* const topic =
-      group == nullptr || group->definition.name == kToolsGroup ? nullptr : state.FindTopic(queue.id.topic_id);
-  return topic == nullptr ? absl::OkStatus()
-                          : NeedsAllChannels(group->definition, topic->definition, "reading by offset");
+inline absl::Status CheckReadsByOffset(ShardState& state, const std::string& group, const Queue& queue) {
+  const Topic* const topic = state.FindTopic(queue.id.topic_id);
+  if (topic == nullptr || topic->definition.type != index::TopicType::kLite || group.empty() || group == kToolsGroup)
+    return absl::OkStatus();
+  const Group* const known = state.FindGroup(group);
+  return NeedsAllChannels(known != nullptr ? known->definition : index::GroupDefinition{.name = group},
+                          topic->definition, "reading by offset");
 }
 
 }  // namespace fulmar::broker

@@ -18,13 +18,14 @@ constexpr int64_t kCountedAtOnce = 512, kPassedAtOnce = 4096;
 // ---- choosing
 
 ChannelQueue::Channel* ChannelQueue::FindChannel(uint64_t hash) const {
-  const auto found = channels_.find(hash);
-  return found == channels_.end() ? nullptr : found->second.get();
+  const auto found = by_hash_.find(hash);
+  return found == by_hash_.end() ? nullptr : found->second;
 }
 
 ChannelQueue::Channel& ChannelQueue::EnsureChannel(uint64_t hash, std::string_view name) {
   std::unique_ptr<Channel>& channel = channels_[hash];
   if (channel == nullptr) channel = std::make_unique<Channel>(Channel{.name = std::string(name)});
+  by_hash_[hash] = channel.get();
   LookAt(hash, *channel);
   return *channel;
 }
@@ -91,6 +92,7 @@ bool ChannelQueue::Work(const common::SliceBudget& budget, absl::FunctionRef<voi
     } else {
       DropLine(hash, channel);
       unsettled_in_line_.erase(hash);
+      by_hash_.erase(hash);
       channels_.erase(hash);
     }
     has_changed |= flights() != flights_before;

@@ -136,6 +136,7 @@ class ChannelQueue final : public OrderedQueue {
   ChannelStore& store_;
   int64_t floor_;
   absl::btree_map<uint64_t, std::unique_ptr<Channel>> channels_;
+  absl::flat_hash_map<uint64_t, Channel*> by_hash_;  // The same, for the look-ups of each message.
   std::deque<uint64_t> due_;
   std::vector<uint64_t> changed_channels_;
   int64_t following_ = 0;  // So many channels follow the front.

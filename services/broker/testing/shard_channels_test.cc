@@ -310,7 +310,7 @@ TEST_F(ChannelsTest, WhatWouldPassTheSubscribersByIsRefused) {
   says_how(Receive("chat", "g", {.filter = *Filter::Parse(FilterKind::kTag, "t")}).status());
   says_how(Receive("chat", "g", {.reports_failures = true}).status());
   says_how(Ask<PullOutcome>([&](auto done) {
-             shard->Pull({.client = client, .topic = "chat", .group = "g"}, done);
+             shard->Pull({.client = client, .topic = "chat", .group = "new"}, done);
            }).status());
   says_how(Do([&](auto done) { shard->UpdateOffset(client, "chat", "g", 0, 0, done); }));
   says_how(Do([&](auto done) { shard->SaveOffset(client, "g", {"chat", 0}, 0, done); }));
@@ -473,7 +473,7 @@ TEST_F(ChannelsTest, Report10722AChannelGoesWithItsMessagesButItsSubscriberStays
 
 TEST_F(ChannelsTest, Reports10894And10962AQuotaRefusesWholeRequestsButNoRepeatsOrRemovals) {
   options.log.segment_bytes = 4 << 20;
-  options.max_client_bytes = 10'001 * 256;
+  options.max_client_bytes = 10'001 * 320;
   Begin();
   Say({"a-1"});
   Ok(Add("x", Numbered("c", 9'999)));
