@@ -530,6 +530,10 @@ TEST(LossesModelTest, AGroupThatComesBackGetsNoProgressOfAYoungerNamesake) {
   for (const uint64_t seed : {1685929312U, 1685929315U}) EXPECT_EQ(LossesRun(seed, Waiting::kAsBuilt).Run(), "");
 }
 
+TEST(LossesModelTest, TwoRestoresInARowDoNotLeadToTheTermsOfAThird) {
+  EXPECT_EQ(LossesRun(660211997, Waiting::kAsBuilt).Run(), "");
+}
+
 bool IsFound(const char* kind, Waiting fault) {
   for (uint64_t seed = sim::TestSeed(); seed < sim::TestSeed() + 400; ++seed) {
     if (LossesRun(seed, fault).Run().starts_with(kind)) return true;

@@ -32,8 +32,12 @@ Term FirstTermOfHistory(Term last, int64_t choice) {
   return {(history | 1) * kTermsOfHistory};  // odd, so never a multiple of kTermsAhead
 }
 
+// The time says where the jump ends, and not how long it is, because two jumps could add up to a third. So histories that begin
+// in different seconds, less than kHistorySteps apart, never share their terms, whichever ones they go on from.
 Term FirstTermAfter(Term last, std::optional<absl::Time> now) {
-  return now ? FirstTermOfHistory(last, absl::ToUnixSeconds(*now)) : Term{last.value + kTermsAhead};
+  if (!now) return {last.value + kTermsAhead};
+  const int64_t steps_so_far = FirstTermOfHistory(last, 0).value / (2 * kTermsOfHistory) % kHistorySteps;
+  return FirstTermOfHistory(last, absl::ToUnixSeconds(*now) + kHistorySteps - steps_so_far);
 }
 
 std::string UnfinishedCopyPath(const std::string& dir) { return absl::StrCat(SegmentsDir(dir), "/copy.tmp"); }
