@@ -40,7 +40,9 @@ SubscribedQueue* ReturningRetries::QueueOf(const index::RetriesNote& note) {
   if (retries == nullptr || retries->deleting || !retries->definition.name.starts_with(index::kRetryPrefix))
     return nullptr;
   Group* const group = context_.state.FindGroup(retries->definition.name.substr(index::kRetryPrefix.size()));
-  if (group == nullptr || group->deleting || context_.state.FindTopic(note.deleted_topic) == nullptr) return nullptr;
+  // Behind another deletion of the topic, new skips would rely on a note whose removal is on its way.
+  const Topic* const topic = context_.state.FindTopic(note.deleted_topic);
+  if (group == nullptr || group->deleting || topic == nullptr || topic->deleting) return nullptr;
   return &consumers_.QueueOf(consumers_.Ensure(*group, *retries), note.retries.queue);
 }
 
