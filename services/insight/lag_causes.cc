@@ -154,7 +154,7 @@ constexpr Cause kUnreadable{
 constexpr Cause kNoChannels{"no_channels", v1::Finding::NOTE,
                             "No member has subscribed to a channel of the lite topic {topic}, so the group gets none "
                             "of its messages. They count as unread, not as lag.",
-                            "This is usual while lite consumers have nothing to do. Other consumers do not subscribe "
+                            "This is usual while lite consumers are idle or stopped. Other consumers do not subscribe "
                             "to channels, and need `fulmarctl group update {group} --channels all`."};
 
 // Returns null for the reasons that have older fields of their own, and for those of later versions.

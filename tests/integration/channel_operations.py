@@ -13,6 +13,7 @@ from insight import ShardsWithConsole, consuming, standalone
 from remedies import place_of
 from s3_servers import storage
 from shards import Shards
+from streams import Consumer
 from stuck_members import repeating, verdicts
 from subscriptions import NOT_FOUND, USAGE, balance, states
 
@@ -45,6 +46,12 @@ def lags(server, topic="t", group="g"):
     return {name: one["lag"] for name, one in channels(server, "--group", group, topic=topic).items()}
 
 
+def idle_balance(server, topic="t", group="g"):
+    """The rest of a channel becomes unread a moment after its last subscriber has left."""
+    until(lambda: "waiting" not in balance(server, topic, group), 20, "no channel is read any more")
+    return balance(server, topic, group)
+
+
 def refused(server, command, reason, status=USAGE):
     said = server.ctl(*command.split(), status=status)
     check(reason in said, command, "says:", said)
@@ -58,7 +65,7 @@ def _(context):
     same(take(server, "c1", 2), ["c1 0", "c1 1"])
 
     same(lags(server), counts | {"c1": 1})
-    same(balance(server), {"offered": 36, "acknowledged": 2, "unread": 34})
+    same(idle_balance(server), {"offered": 36, "acknowledged": 2, "unread": 34})
     first = server.json("channel", "list", "t", "--max=5")
     names = [one["name"] for one in first["channels"]]
     same((len(names), sorted([*names, *channels(server, "--page", first["nextPage"])])), (5, sorted(counts)))
@@ -141,6 +148,8 @@ def _(context):
     server.ctl("subscription", "create", "g", "t")
 
     same((api.causes("g"), api.lag("g")), (["no_channels"], 0))
+    ordinary = Consumer(server)
+    until(lambda: api.figures("g")["consumers"], 20, "the consumer is there")
     check("fulmarctl group update g --channels all" in server.ctl("group", "why", "g"), "the remedy is missing")
     check("without a subscriber" in server.ctl("group", "describe", "g"), "unread is not explained")
     server.ctl("cluster", "health")
@@ -150,8 +159,9 @@ def _(context):
     same(server.metric("fulmar_broker_group_lag"), 0)
     check("chat-17" not in server.http("/metrics")[1], "a channel is a label")
     server.ctl("group", "update", "g", "--channels=all")
-    same([one["body"] for one in server.receive("t", "g", 3)], [f"chat-17 {at}" for at in range(3)])
+    same(list(ordinary.take(3)), [f"chat-17 {at}" for at in range(3)])
     same(api.causes("g"), [])
+    ordinary.finish()
 
 
 @case("channel operations: only groups with a stuck channel are blamed, however much stays unread")
@@ -170,6 +180,7 @@ def _(context):
     ):
         verdicts(api, wanted)
         same((api.causes("fine"), api.causes("idle")), ([], []))
+        check("only channels that have a subscriber" in server.ctl("group", "why", "idle"), "the lag is not explained")
         check("channel list t --group fails --behind" in server.ctl("group", "why", "fails"), "no way to the channel")
 
         def has_caught_up():
@@ -194,7 +205,7 @@ def _(context):
     for how in ([], ["--dead-letter"]):
         check("channel a" in server.ctl(*receive), "receive does not show the channel")
         server.ctl("group", "skip", "g", *place_of(channels(server, "--group=g")["a"]["next"]), *how)
-    same(balance(server), {"offered": 5, "acknowledged": 1, "skipped": 1, "dead": 1, "unread": 2})
+    same(idle_balance(server), {"offered": 5, "acknowledged": 1, "skipped": 1, "dead": 1, "unread": 2})
     found = {one["body"]: states(server, one["messageId"])["g"] for one in server.lines("message", "find", "t")}
     same(found, {body: body for body in ("acknowledged", "skipped", "dead")} | {"last": "waiting", "b 0": "waiting"})
 
@@ -229,7 +240,7 @@ def _(context):
     same(server.json(*reset, "--to=earliest", "--dry-run")["again"], "4")
     server.ctl(*reset, "--to=latest")
     same(lags(server), {"a": 0, "b": 0, "c": 0})
-    same(balance(server), {"offered": 10, "acknowledged": 4, "skipped": 6})
+    same(idle_balance(server), {"offered": 10, "acknowledged": 4, "skipped": 6})
     server.ctl(*reset, "--to=earliest")
     same(take(server, "b", 1), ["b 0"])
     same(lags(server), {"a": 5, "b": 1, "c": 3})
@@ -244,12 +255,12 @@ def _(context):
     for _ in range(2):
         server.ctl("send", "t", "once", "--channel=a", "--message-id=once")
     same(take(server, "a", 1), ["once"])
-    same(balance(server), {"offered": 7, "acknowledged": 1, "expired": 1, "unread": 5})
+    same(idle_balance(server), {"offered": 7, "acknowledged": 1, "expired": 1, "unread": 5})
 
     server.ctl("topic", "update", "t", "--retention-messages=3")
     until(lambda: lags(server) == {"a": 0, "b": 1}, 60, "the oldest messages are removed")
     same(take(server, "b", 1), ["b 4"])
-    same(balance(server), {"offered": 7, "acknowledged": 2, "expired": 1, "unread": 4})
+    same(idle_balance(server), {"offered": 7, "acknowledged": 2, "expired": 1, "unread": 4})
 
     server.ctl("topic", "update", "t", "--quota-bytes=1")
     server.ctl("group", "update", "g", "--quota-bytes=1")
@@ -287,8 +298,8 @@ def check_positions(server, topic="t", group="g"):
     same(server.json("group", "describe", group)["channels"], "exclusive")
     same({name: lag for name, lag in lags(server, topic, group).items() if name != "bulk"}, {"a": 2, "b": 0, "c": 3})
     same(take(server, "a", 2, topic, group) + take(server, "c", 1, topic, group), ["a 2", "a 3", "c 0"])
-    same(balance(server, topic, group).keys(), {"offered", "acknowledged", "unread"})
-    same(balance(server, topic, group)["acknowledged"], 7)
+    same(idle_balance(server, topic, group).keys(), {"offered", "acknowledged", "unread"})
+    same(idle_balance(server, topic, group)["acknowledged"], 7)
 
 
 @case("channel operations: a deleted topic and group come back with their positions, and namesakes get none", gate=True)

@@ -318,7 +318,7 @@ def _(context):
             # As bash does when the tab key is pressed.
             test = script + '\nCOMP_WORDS=(fulmarctl topic de); COMP_CWORD=2; _fulmarctl; echo "${COMPREPLY[*]}"\n'
             offered = subprocess.run(["bash"], input=test, text=True, capture_output=True, timeout=30, check=False).stdout.split()
-            same(sorted(offered), ["delete", "describe"], "offered")
+            same(sorted(offered), ["delete", "deleted", "describe"], "offered")
     same(subprocess.run([ctl, "completion", "tcsh"], capture_output=True, timeout=30, check=False).returncode, USAGE, "unknown shell")
 
 

@@ -3,6 +3,7 @@
 
 #include <google/protobuf/util/json_util.h>
 
+#include <algorithm>
 #include <cmath>
 #include <iostream>
 #include <map>
@@ -42,7 +43,11 @@ std::string ReadingsTable(const google::protobuf::RepeatedPtrField<v1::Reading>&
                     Rate(backlog.has_in_rate(), backlog.in_rate()),
                     Rate(backlog.has_done_rate(), backlog.done_rate())});
   }
-  return Table({"GROUP", "TOPIC", "LAG", "OLDEST", "IN/S", "DONE/S"}, rows);
+  const char* const note = std::ranges::any_of(readings, &v1::Reading::selects_channels)
+                               ? "Without --channels all, the lag in a lite topic counts only channels that have a "
+                                 "subscriber. `fulmarctl channel list TOPIC --group GROUP` shows the others too.\n"
+                               : "";
+  return Table({"GROUP", "TOPIC", "LAG", "OLDEST", "IN/S", "DONE/S"}, rows) + note;
 }
 
 std::string LossesTable(const google::protobuf::RepeatedPtrField<v1::Loss>& losses) {

@@ -37,7 +37,11 @@ export const messageColumns: Column<StoredMessage>[] = [
   },
   { title: t.key, cell: (stored) => <Short text={systemOf(stored).keys.join(", ")} /> },
   { title: t.tag, cell: (stored) => <Short text={systemOf(stored).tag} /> },
-  { title: t.channel, cell: (stored) => systemOf(stored).liteTopic, isOptional: true },
+  {
+    title: t.channel,
+    cell: (stored) => systemOf(stored).liteTopic && <Short text={systemOf(stored).liteTopic} />,
+    isOptional: true,
+  },
   { title: t.body, cell: (stored) => <bdi className="excerpt mono">{excerptOf(stored)}</bdi> },
   { title: t.size, number: true, cell: (stored) => bytes(stored.bodyBytes) },
 ];

@@ -10,7 +10,7 @@ import { count } from "../format";
 import { setParams, useRoute } from "../route";
 import { t } from "../text";
 import { stateOf } from "./deliveries";
-import { Card, ClientId } from "./layout";
+import { Card, ClientId, Name } from "./layout";
 import { Empty, Loaded, Missing } from "./states";
 import { type Column, DataTable } from "./table";
 
@@ -52,7 +52,7 @@ function actionsFor(group: string, next?: Delivery) {
 function columnsFor(group: string, mostCounted: bigint): Column<Channel>[] {
   const figure = (value: bigint) => `${count(value)}${value === mostCounted ? "+" : ""}`;
   const stored: Column<Channel>[] = [
-    { title: t.channel, cell: ({ name }) => name },
+    { title: t.channel, cell: ({ name }) => <Name name={name} /> },
     { title: t.queue, number: true, cell: ({ queue }) => count(queue) },
     { title: t.storedMessages, number: true, cell: ({ messages }) => figure(messages) },
   ];

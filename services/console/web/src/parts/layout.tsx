@@ -108,8 +108,16 @@ export const Phrase = ({ text }: { text: string }) => (
   <bdi className={text.split(" ").some((word) => word.length > LONGEST_WORD) ? "wrap" : "whole-words"}>{text}</bdi>
 );
 
+const nameStyle = (name: string) => (name.length <= LONGEST_WORD ? { whiteSpace: "nowrap" } : undefined);
+
+export const Name = ({ name }: { name: string }) => (
+  <span className="wrap" style={nameStyle(name)}>
+    {name}
+  </span>
+);
+
 export const NameLink = ({ page, name }: { page: PageName; name: string }) => (
-  <a href={linkTo(page, { name })} style={name.length <= LONGEST_WORD ? { whiteSpace: "nowrap" } : undefined}>
+  <a href={linkTo(page, { name })} style={nameStyle(name)}>
     {name}
   </a>
 );

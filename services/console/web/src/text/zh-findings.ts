@@ -113,7 +113,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   no_channels: [
     "没有成员订阅轻量主题 {topic} 的任何通道，因此该消费组收不到其中的消息。这些消息计为未读，不计入积压。",
-    "轻量消费者空闲时这是正常现象。其他消费者不会订阅通道，需要执行 `fulmarctl group update {group} --channels all`。",
+    "轻量消费者空闲或已停止时这是正常现象。其他消费者不会订阅通道，需要执行 `fulmarctl group update {group} --channels all`。",
   ],
   selects_channels: [
     "每个成员只会收到自己在 {topic} 中订阅的通道。新增的消费者只有订阅了有积压的通道才有帮助。",
