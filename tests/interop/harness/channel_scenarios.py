@@ -115,6 +115,19 @@ def an_exclusive_channel_stays_with_its_last_subscriber(c):
     expect(winner, *sent)
 
 
+@scenario(OFFICIAL)
+def a_hanging_listener_cannot_keep_an_exclusive_channel(c):
+    """The winner gets the message that the loser holds, and the loser gets nothing more when it wakes up."""
+    topic = LiteTopic(c, "exclusive")
+    loser = topic.push("red", "blue", hold=True)
+    expect(loser, topic.send("red:0", "red:1")[0])
+    winner = topic.push("red")
+    expect(winner, "red:0", "red:1")
+    loser.release()
+    expect(loser, "red:0", topic.send("red:2", "blue:0")[1])
+    wait_until(lambda: winner.deliveries()[-1].body == b"red:2", "the winner does not go on")
+
+
 def check_goes_on(c, befall):
     topic = LiteTopic(c, agent=c.own_agent())
     # A complete sync would bring the subscription back, so this consumer is frozen until the server has shown it.
