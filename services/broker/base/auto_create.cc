@@ -54,6 +54,11 @@ const Definition* NewestCopy(const ComingByName<Definition>& coming, const std::
   return known == nullptr || known->deleting ? nullptr : &known->definition;
 }
 
+absl::Status OnOtherShards(const index::TopicDefinition& topic, const std::string& shard) {
+  return WithReason(errors::TopicNotFound(absl::StrCat("topic '", topic.name, "' is not on shard '", shard, "', but on '", absl::StrJoin(topic.shards, "', '"), "'")),
+                    Reason::kTopicOnOtherShards);
+}
+
 }  // namespace
 
 void AutoCreate::Start() {
@@ -136,6 +141,7 @@ void AutoCreate::WithCurrentTopic(const std::string& name, int pauses, UseTopic 
         if (!topic.ok()) return answer(std::move(use), StoreError("topic", name, topic.status()));
         const bool news = known == nullptr || known->definition.version < topic->version;
         const bool is_twin = known != nullptr && known->definition.topic_id != topic->topic_id && context_.conflicts.contains(name);
+        if (known == nullptr && !HeldHere(*topic)) return answer(std::move(use), OnOtherShards(*topic, context_.options.name));
         if (!news || is_twin || !HeldHere(*topic)) return answer(std::move(use), absl::OkStatus());
         if (known != nullptr && known->definition.topic_id != topic->topic_id && !known->deleting && pauses > 0) return pause();  // made again just now
         CopyAnswer({.kind = index::DefinitionEvent::kTopic, .topic = *topic}, [answer, use = std::move(use)](const absl::Status& status) mutable { answer(std::move(use), status); });
@@ -207,11 +213,7 @@ void AutoCreate::OnTopic(const std::string& name, Creation creation, bool made, 
   if (!topic.ok()) return AnswerTopic(name, StoreError("topic", name, topic.status()));
   // A dead-letter topic may be older than this shard.
   if (!HeldHere(*topic) && creation == Creation::kAlways && !joined) return JoinTopic(name, *topic);
-  if (!HeldHere(*topic)) {
-    const absl::Status elsewhere = errors::TopicNotFound(absl::StrCat("topic '", name, "' is not on shard '", context_.options.name,
-                                                                      "', but on '", absl::StrJoin(topic->shards, "', '"), "'"));
-    return AnswerTopic(name, WithReason(elsewhere, Reason::kTopicOnOtherShards));
-  }
+  if (!HeldHere(*topic)) return AnswerTopic(name, OnOtherShards(*topic, context_.options.name));
   if (made) FULMAR_LOG(kInfo, "topic_created", {{"topic", name}, {"queues", topic->queues}});
   CopyAnswer({.kind = index::DefinitionEvent::kTopic, .topic = *topic}, [this, name](const absl::Status& status) { AnswerTopic(name, status); });
 }

@@ -95,7 +95,7 @@ void ChannelSubscriptions::Subscribe(SubscribeChannelsCommand command, DoneStatu
   const std::string topic = command.topic;
   AutoCreate::UseTopic with_topic = [this, call = Call{std::move(command), std::move(done)}](
                                         const absl::StatusOr<Topic*>& fetched) mutable {
-    if (!fetched.ok() && !absl::IsNotFound(fetched.status())) return std::move(call.done)(fetched.status());
+    if (!fetched.ok()) return std::move(call.done)(fetched.status());
     if (const auto lite = FindLiteTopic(context_.state, call.command.topic); !lite.ok())
       return std::move(call.done)(lite.status());
     const std::string group = call.command.group;

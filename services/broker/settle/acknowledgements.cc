@@ -160,23 +160,29 @@ void Acknowledgements::EndWaitAtExpiry(SubscribedQueue& queue, int64_t offset) {
 
 absl::Duration Acknowledgements::PauseFor(absl::Duration asked) const { return std::clamp(asked, absl::Milliseconds(1), context_.options.max_invisible); }
 
-bool Acknowledgements::HasLostChannel(const Target& target, uint64_t client) {
-  if (target.queue->subscription.channels() == nullptr) return false;
+uint64_t Acknowledgements::ChannelAt(const Target& target) {
+  if (target.queue->subscription.channels() == nullptr) return 0;
   const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(*target.queue, target.handle.offset);
-  return entry.ok() && target.queue->subscription.IsOthersChannel((*entry)->group, client, clients_);
+  return entry.ok() ? (*entry)->group : 0;
 }
 
-bool Acknowledgements::RepeatIfLate(const Target& target) {
+bool Acknowledgements::HasLostChannel(const Target& target, uint64_t client) { return target.queue->subscription.IsOthersChannel(ChannelAt(target), client, clients_); }
+
+bool Acknowledgements::RepeatIfLate(const Target& target, const ClientRef& client) {
   SubscribedQueue& queue = *target.queue;
   const ReceiptHandle& handle = target.handle;
   OrderedQueue* const order = queue.progress.ordered();
   // A current handle has not been overtaken, unless a leader in between has forgotten its deliveries.
   if (order == nullptr || (target.state == GroupQueue::Handle::kCurrent && IsOfLastLeader(handle))) return false;
+  // The delivery of a client that has lost the channel is not renewed, although its listener may be at work.
+  const ChannelReaders* const readers = queue.subscription.channels();
+  const bool has_left_channel = readers != nullptr && target.state != GroupQueue::Handle::kCurrent &&
+                                !readers->members.Has(ClientHash(client.client_id, client.nonce), ChannelAt(target));
   // What the group never had stays so: the messages before its start, and those that a reset has skipped.
   std::optional<int64_t> from;
   if (queue.reset_mark.Voids(handle)) {
     from = queue.reset_mark.offset();
-  } else if (!context_.IsOwn(handle) && (!IsOfLastLeader(handle) || order->MayBeOutAtLastLeader(handle.offset))) {
+  } else if (has_left_channel || (!context_.IsOwn(handle) && (!IsOfLastLeader(handle) || order->MayBeOutAtLastLeader(handle.offset)))) {
     from = std::min(order->counts().began, queue.reset_mark.offset().value_or(INT64_MAX));
   }
   if (!from || !order->RepeatAfter(handle.offset, std::max({*from, queue.queue.counters.min, queue.queue.doomed_below}), context_.NowMs())) return false;
@@ -213,7 +219,7 @@ Acknowledgements::Acked Acknowledgements::AckAll(const AckCommand& command, int6
   HandleBytes scratch;
   for (size_t i = 0; i < statuses.size(); ++i) {
     const absl::StatusOr<Target> target = Resolve(command.entries.at(i).receipt_handle, command.group, command.topic, scratch, &last);
-    if (target.ok() && RepeatIfLate(*target)) acked.repeats = true;
+    if (target.ok() && RepeatIfLate(*target, command.client)) acked.repeats = true;
     if (target.ok() && OutlastsCrashes(target->queue->progress, target->handle.offset)) acked.must_be_kept = true;
     statuses[i] = target.ok() ? AckOne(*target, now_ms) : target.status();
     if (!statuses[i].ok()) continue;
@@ -251,7 +257,7 @@ void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Do
   const absl::StatusOr<Target> target = Resolve(command.receipt_handle, command.group, command.topic, scratch);
   if (!target.ok()) return std::move(done)(target.status());
   if (target->state != GroupQueue::Handle::kCurrent) {
-    if (!command.is_unseen) RepeatIfLate(*target);
+    if (!command.is_unseen) RepeatIfLate(*target, command.client);
     return std::move(done)(RefuseState(target->state));
   }
 
@@ -291,7 +297,7 @@ void Acknowledgements::ForwardToDeadLetter(const DeadLetterCommand& command, Don
   HandleBytes scratch;
   const absl::StatusOr<Target> target = Resolve(command.receipt_handle, command.group, command.topic, scratch);
   if (!target.ok()) return std::move(done)(target.status());
-  RepeatIfLate(*target);
+  RepeatIfLate(*target, command.client);
   // Clients repeat a forward until it succeeds, whatever the error: one that was done before must say so.
   if (target->state == GroupQueue::Handle::kDone) return std::move(done)(absl::OkStatus());
   if (target->state == GroupQueue::Handle::kStale && !dead_letters_.Moving(*target->queue, target->handle.offset)) {

@@ -62,7 +62,9 @@ class Acknowledgements {
   Acked AckAll(const AckCommand& command, int64_t now_ms);
   absl::Status AckOne(const Target& target, int64_t now_ms);
   // For each outcome that a listener reports. True: later messages of the message group come again.
-  bool RepeatIfLate(const Target& target);
+  bool RepeatIfLate(const Target& target, const ClientRef& client);
+  // 0 unless the group selects channels.
+  uint64_t ChannelAt(const Target& target);
   // Then the client may finish the message, but gets no more time for it.
   bool HasLostChannel(const Target& target, uint64_t client);
   // The client's time counts. It is never refused, because push consumers would repeat the call for ever.

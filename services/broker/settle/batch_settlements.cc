@@ -165,7 +165,7 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
   using Action = SettleCommand::Action;
   SubscribedQueue& queue = *target.queue;
   const ReceiptHandle& handle = target.handle;
-  if (IsOutcome(command.action) && RepeatIfLate(target)) settlement.repeats = true;
+  if (IsOutcome(command.action) && RepeatIfLate(target, command.stream.client)) settlement.repeats = true;
   const bool moving = dead_letters_.Moving(queue, handle.offset);
   if (command.action == Action::kDeadLetter) {
     if (target.state == GroupQueue::Handle::kStale && !moving) return false;

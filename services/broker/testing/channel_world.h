@@ -73,7 +73,12 @@ struct ChannelWorld : ShardWorld {
   std::vector<Delivered> Push(const std::string& client) {
     return Get(client, {.auto_renew = true, .attempt_id = absl::StrCat(++receives)});
   }
-  absl::Status Finish(const Delivered& message) { return Ack("chat", "g", message.receipt_handle); }
+  absl::Status Finish(const Delivered& message, const std::string& client = "x") {
+    const auto acked = Ask<std::vector<absl::Status>>([&](auto done) {
+      shard->Ack({{.client_id = client}, "chat", "g", {{message.receipt_handle, ""}}}, done);
+    });
+    return acked.ok() ? acked->front() : acked.status();
+  }
   absl::StatusOr<std::string> Postpone(const std::string& client, const Delivered& message, absl::Duration time,
                                        bool pauses = false) {
     const ChangeInvisibleCommand command{.client = {.client_id = client},
@@ -88,7 +93,7 @@ struct ChannelWorld : ShardWorld {
   Names Read(const std::string& client) {
     Names bodies;
     for (std::vector<Delivered> got = Get(client); !got.empty(); got = Get(client)) {
-      for (const Delivered& message : got) bodies.push_back(Finish(message).ok() ? Body(message) : "refused");
+      for (const Delivered& message : got) bodies.push_back(Finish(message, client).ok() ? Body(message) : "refused");
     }
     return bodies;
   }

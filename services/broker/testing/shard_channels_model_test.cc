@@ -144,7 +144,7 @@ class ChannelsRun {
       world_.Postpone(listener->client, message, absl::Seconds(1), /*pauses=*/Below(2) == 0).IgnoreError();
       listener->messages.clear();
     } else {
-      const absl::Status answer = world_.Finish(message);
+      const absl::Status answer = world_.Finish(message, listener->client);
       Tell(listener->client, " finishes ", ShardWorld::Body(message), ": ", answer.ToString());
       channel.last = NumberOf(message);
       channel.finished = std::max(channel.finished, channel.last);

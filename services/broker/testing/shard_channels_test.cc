@@ -247,6 +247,21 @@ TEST_F(ChannelsTest, ALateListenerMakesTheRestComeAgainAlsoInAClosedChannel) {
   EXPECT_THAT(Read("y"), ElementsAre("a-2"));
 }
 
+TEST_F(ChannelsTest, ALoserThatFinishesAfterTheWinnerMakesTheRestComeAgain) {
+  group().channels = ChannelMode::kExclusive;
+  Begin();
+  Ok(Add("x", {"a"}));
+  Say({"a-1", "a-2"});
+  const Delivered slow = Push("x").at(0);
+  Ok(Add("y", {"a"}));
+  Pass(absl::Seconds(61));
+  ASSERT_THAT(Read("y"), ElementsAre("a-1", "a-2"));
+
+  EXPECT_FALSE(Finish(slow).ok());
+
+  EXPECT_THAT(Read("y"), ElementsAre("a-2"));
+}
+
 TEST_F(ChannelsTest, TwoNamesWithOneHashAreNeverMixed) {
   const std::string one = "oilifkafkimlicjk", other = "ibplgnpliipammgd";
   ASSERT_EQ(MessageGroupHash(one), MessageGroupHash(other));
