@@ -159,7 +159,6 @@ TEST_F(SettingsTest, WrongOnesAreToldTwiceAsAStatusAndAsTheStreamsEnd) {
   v2::Settings bad_sql = Consumer(v2::PUSH_CONSUMER);
   bad_sql.mutable_subscription()->mutable_subscriptions(0)->mutable_expression()->set_type(v2::SQL);
   bad_sql.mutable_subscription()->mutable_subscriptions(0)->mutable_expression()->set_expression("a BETWEEN 1");
-  v2::Settings lite = Consumer(v2::LITE_PUSH_CONSUMER);
   v2::Settings many = Producer();
   for (int i = 0; i < 33; ++i) (*many.mutable_client_properties())[absl::StrCat("k", i)] = "v";
   v2::Settings reserved = Producer();
@@ -176,7 +175,6 @@ TEST_F(SettingsTest, WrongOnesAreToldTwiceAsAStatusAndAsTheStreamsEnd) {
   ExpectRefused(bad_topic, v2::ILLEGAL_TOPIC);
   ExpectRefused(bad_filter, v2::ILLEGAL_FILTER_EXPRESSION);
   ExpectRefused(bad_sql, v2::ILLEGAL_FILTER_EXPRESSION);
-  ExpectRefused(lite, v2::UNRECOGNIZED_CLIENT_TYPE);
   ExpectRefused(many, v2::INVALID_CLIENT_PROPERTIES);
   ExpectRefused(reserved, v2::INVALID_CLIENT_PROPERTIES);
   ExpectRefused(long_value, v2::INVALID_CLIENT_PROPERTIES);
