@@ -85,7 +85,15 @@ def _(context):
     check((context.dir / "got").read_bytes() == body, "the body has changed")
     variables = dict(line.split("=", 1) for line in lines_of(context, "variables") if line.startswith("MESSAGE_"))
     same(json.loads(variables.pop("MESSAGE_PROPERTIES")), {"PATH": text})
-    wanted = {"ID": "order-1", "TOPIC": "jobs", "TAG": options[1], "GROUP": "", "ATTEMPT": "1", "KEYS": '["`id`"]'}
+    wanted = {
+        "ID": "order-1",
+        "TOPIC": "jobs",
+        "TAG": options[1],
+        "GROUP": "",
+        "CHANNEL": "",
+        "ATTEMPT": "1",
+        "KEYS": '["`id`"]',
+    }
     same(variables, {f"MESSAGE_{name}": value for name, value in wanted.items()})
     check(not (context.dir / "ran").exists(), "the shell ran a part of the message")
     same(lag(server), 0)
