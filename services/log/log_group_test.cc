@@ -44,6 +44,7 @@ class LogGroupTest : public ::testing::Test, protected LogGroup {
     return result.value_or(absl::DeadlineExceededError("no answer"));
   }
   void ExpectAllHaveAll() {
+    scheduler.RunFor(2 * options.tick_interval);  // a heartbeat tells the followers of the last commit
     for (const auto& [id, replica] : replicas) {
       if (replica->node == nullptr) continue;
       EXPECT_THAT(replica->node->machine.faults, ::testing::IsEmpty()) << id;
