@@ -127,8 +127,9 @@ def _(context):
     server.ctl("group", "create", "g")
     member, tool = (classic_consumer.Consumer(server, group, ["t"]).heartbeat() for group in ("g", "TOOLS_CONSUMER"))
     same(tool.pull("t", 0, queue).messages[0].properties["__LITE_TOPIC"], "ann")
-    pulled = member.pull("t", 0, queue)
-    check("--channels all" in pulled.remark, pulled)
+    for one in (member, classic_consumer.Consumer(server, "new", ["t"]).heartbeat()):
+        pulled = one.pull("t", 0, queue)
+        check("--channels all" in pulled.remark, pulled)
     server.ctl("group", "update", "g", "--channels", "all")
     first = until(lambda: member.pull("t", 0, queue).messages, 30, "the group may pull")[0]
     same(member.send_back(first, delay_level=-1), (SUCCESS, ""))
