@@ -9,6 +9,7 @@ from turns.processes import Process, Site, cpu_seconds, free_address, port_of, r
 from turns.rounds import Figures, Load, System
 
 NAME = "channels"  # of the topic and the group
+BUSY_CHANNELS = 10_000  # With RocketMQ's default limits, a consumer of many busy channels stalls.
 
 
 class Together(tuple[Process, ...]):
@@ -42,12 +43,15 @@ class LiteRocketMq(RocketMq):
         self.names, self.broker, self.endpoint = (free_address() for _ in range(3))
         site.write("rocketmq/META-INF/service/org.apache.rocketmq.store.ha.HAService", "NoReplication")
         self._start(site, "namesrv.NamesrvStartup", "128m", {"listenPort": port_of(self.names)})
-        lite = {"enableLmq": "true", "enableMultiDispatch": "true"}
-        broker = self._start(site, "broker.BrokerStartup", "2g", self._settings() | lite)
+        broker = self._start(site, "broker.BrokerStartup", "2g", self._settings())
         self._admin("updateTopic", "-t", NAME, "-r", 4, "-w", 4, "-a", "+message.type=LITE")
         self._admin("updateSubGroup", "-g", NAME, "-o", "true", "--attributes", f"+lite.bind.topic={NAME}")
         self.metered = [broker, self._start_proxy()]
         self.version = f"RocketMQ {install.jar_version('lite-peer', 'rocketmq-broker')}"
+
+    def _settings(self) -> dict[str, object]:
+        lite = {"enableLmq": "true", "enableMultiDispatch": "true", "maxClientEventCount": BUSY_CHANNELS}
+        return super()._settings() | lite
 
     def _command(self, main: str, heap: str) -> list[str]:
         jvm = java(self.site, f"{self.home}:{install.class_path('lite-peer', 'NoReplication')}", heap)
@@ -70,6 +74,7 @@ class LiteRocketMq(RocketMq):
             "rocketMQClusterName": "DefaultCluster",
             "namesrvAddr": self.names,
             "localServeAddr": "127.0.0.1",
+            "maxLiteRenewNumPerChannel": BUSY_CHANNELS,
             "grpcServerPort": port_of(self.endpoint),
             "remotingListenPort": port_of(free_address()),
         }
