@@ -1,34 +1,22 @@
 """The official Java lite client as a load, and a RocketMQ that can serve it."""
 
 import json
-from typing import Any
 
 from turns import install
 from turns.peers import Client, RocketMq, java, lines
-from turns.processes import Process, Site, cpu_seconds, free_address, port_of, run, settle
+from turns.processes import Process, Site, free_address, port_of, run, settle
 from turns.rounds import Figures, Load, System
 
 NAME = "channels"  # of the topic and the group
 BUSY_CHANNELS = 10_000  # With RocketMQ's default limits, a consumer of many busy channels stalls.
 
 
-class Together(tuple[Process, ...]):
-    """Processes that count as one server."""
-
-    def cpu_seconds(self) -> float:
-        return cpu_seconds(self)
-
-    def compiler_seconds(self) -> float:
-        return sum(process.compiler_seconds() for process in self)
-
-
 def java_system(site: Site, name: str, endpoint: str, metered: list[Process]) -> System:
     command = java(site, install.class_path("lite-client", "LiteTurns"), "1g")
     client = Client(site, f"{name}-client", *command, "LiteTurns")
-    servers: Any = Together(metered)
 
     def turn(load: Load) -> Figures:
-        figures = client.turn(servers, load, endpoint=endpoint, topic=NAME)
+        figures = client.turn(metered, load, endpoint=endpoint, topic=NAME)
         settle([*metered, client.process])
         return figures
 
