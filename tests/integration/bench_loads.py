@@ -22,7 +22,8 @@ def end_to_end(context, server, *flags, status=0):
 def _(context):
     server, sent = context.server(), 0
     tls = f"--ca={server.data}/tls/tls.crt"
-    for flags in ([], ["--stream"], ["--stream", "--type=fifo", tls], ["--stream", "--type=delay"]):
+    channels = (["--type=lite", "--push"], ["--type=lite", "--stream"])
+    for flags in ([], ["--stream"], ["--stream", "--type=fifo", tls], ["--stream", "--type=delay"], *channels):
         report = end_to_end(context, server, "--check", *flags)
         sent += report["total_sent"]
 
