@@ -214,9 +214,9 @@ void AdminHandler::ChangeTopic(common::UnaryCall* reply, index::TopicDefinition 
 void AdminHandler::Redefine(common::UnaryCall* reply, const index::TopicDefinition& now, const index::TopicDefinition& wanted,
                             admin::v1::UpdateTopicResponse* response) {
   const auto update = [this, reply, response, wanted] { ChangeTopic(reply, wanted, response); };
-  if (now.type == index::TopicType::kLite || wanted.type == index::TopicType::kLite) return update();  // The store says why it refuses.
+  if (now.type == index::TopicType::kLite) return update();  // The store says why it refuses.
   // A mixed topic takes nearly everything, and what it has is delivered whatever its type is. So it can become what it should have been from the start.
-  if (now.type == index::TopicType::kMixed && wanted.queues == now.queues) return update();
+  if (now.type == index::TopicType::kMixed && wanted.type != index::TopicType::kLite && wanted.queues == now.queues) return update();
   view_.DescribeTopic(now.name, [this, reply, now, wanted, update](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) {
     if (!state.ok()) return reply->Finish(ToGrpc(state.status()));
     const bool used = state->messages_in() > 0 ||

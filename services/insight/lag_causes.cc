@@ -30,7 +30,8 @@ constexpr Cause kNoConsumers{
     "Start the application, and check its endpoint and group name. If nobody needs the group, delete it."};
 constexpr Cause kBlocked{
     "blocked", v1::Finding::DEGRADED,
-    "The message at offset {offset} in queue {queue} of {topic} on {shard} has failed or was not acknowledged "
+    "The message at offset {offset} in queue {queue} of {topic} on {shard} has failed, was paused or was not "
+    "acknowledged "
     "(attempt {attempt}), and later messages must wait for it to keep their order.",
     "Fix the consumer, or end the message with "
     "`fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset}`. "

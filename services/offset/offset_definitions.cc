@@ -46,8 +46,11 @@ absl::Status CheckFormatHasChannels(uint32_t format_version) {
 
 absl::Status CheckChannelsKeepQueues(const TopicDefinition& now, const TopicDefinition& topic) {
   if (now.type != index::TopicType::kLite && topic.type != index::TopicType::kLite) return absl::OkStatus();
+  // A client that came first has created it as mixed. AdminHandler has seen that it is empty.
+  const bool stays = index::HoldersOf(now).size() == 1 && (topic.shards.empty() || topic.shards == now.shards);
+  if (now.type == index::TopicType::kMixed && stays) return absl::OkStatus();
   if (topic.type != now.type) {
-    return errors::BadRequest(absl::StrCat("the type of topic '", topic.name, "' cannot change to or from lite, where groups have a position in each channel. ",
+    return errors::BadRequest(absl::StrCat("the type of topic '", topic.name, "' cannot change to or from lite; only an empty mixed topic can become one, on its shard. ",
                                            "Make another topic, or delete this one first"));
   }
   if (topic.queues == now.queues) return absl::OkStatus();
@@ -232,6 +235,7 @@ PlanResult OffsetCore::PlanUpdateTopic(TopicDefinition topic, DefinitionCounters
   FULMAR_RETURN_IF_ERROR(index::CheckTopic(topic));
   const TopicDefinition* now = state_.FindTopic(topic.name);
   if (now == nullptr) return NoSuchTopic(topic.name);
+  if (topic.type == index::TopicType::kLite) FULMAR_RETURN_IF_ERROR(CheckFormatHasChannels(FormatVersionOrZero()));
   FULMAR_RETURN_IF_ERROR(CheckChannelsKeepQueues(*now, topic));
   if (topic.queues < now->queues) {
     return errors::BadRequest(absl::StrCat("topic '", topic.name, "' has ", now->queues,

@@ -90,10 +90,22 @@ def _(context):
     refused(server, "channel list t", "shard b", UNREACHABLE)
 
 
+@case(
+    "channel operations: a topic that an early client has created becomes lite by the command in the error", gate=True
+)
+def _(context):
+    server = context.server()
+    refused(server, "send t body --channel x", "topic update t --type lite")
+    server.ctl("topic", "update", "t", "--type=lite")
+    fill(server, {"x": 1, "y": 1})
+    same(take(server, "x", 1), ["x 0"])
+
+
 @case("channel operations: what a lite topic cannot do is refused with the reason", gate=True)
 def _(context):
     server = with_topic(Shards(context, "a", "b").registry, {"x": 1}, "--shards=a")
     server.ctl("topic", "create", "plain", "--type=mixed")
+    server.ctl("send", "plain", "body")
     same(len(server.json("topic", "create", "empty", "--type=lite")["shards"]), 1)
     server.ctl("group", "create", "everything", "--channels=all")
     server.ctl("group", "create", "everybody", "--mode=broadcast")
@@ -103,7 +115,7 @@ def _(context):
         "topic update t --queues 8": "channels are spread",
         "topic update empty --queues 8": "channels are spread",
         "topic update empty --type fifo": "to or from lite",
-        "topic update plain --type lite": "to or from lite",
+        "topic update plain --type lite": "has had messages",
         "topic update t --compact on": "cannot be compacted",
         "topic update t --keep-unconsumed 1d": "never be read",
         "topic update t --max-messages 5": "never be read",

@@ -59,8 +59,9 @@ absl::StatusOr<Topic*> FindLiteTopic(ShardState& state, const std::string& name)
     return errors::TopicNotFound(absl::StrCat(
         "topic '", name, "' does not exist; create it with `fulmarctl topic create ", name, " --type lite`"));
   if (topic->definition.type != index::TopicType::kLite)
-    return errors::IllegalTopic(
-        absl::StrCat("topic '", name, "' has no channels; only a topic that was created with `--type lite` has"));
+    return errors::IllegalTopic(absl::StrCat("topic '", name,
+                                             "' has no channels; while it is empty, `fulmarctl topic update ", name,
+                                             " --type lite` changes that"));
   return topic;
 }
 

@@ -427,7 +427,8 @@ std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueu
 
 void Consumers::Reorder(Subscription& subscription) {
   if (!subscription.HasDefinitionsIn(context_.state) || !HasOldOrder(subscription)) return;
-  const bool begins_again = std::exchange(subscription.ordered_, index::InOrder(subscription.group->definition, subscription.topic->definition));
+  const bool begins_again = subscription.ordered_ || subscription.ShouldSelectChannels();
+  subscription.ordered_ = index::InOrder(subscription.group->definition, subscription.topic->definition);
   subscription.channels_ = subscription.ShouldSelectChannels() ? std::make_unique<ChannelReaders>() : nullptr;
   if (subscription.channels() != nullptr) on_selects_channels_(subscription);
   if (begins_again) subscription.batches = {};
@@ -437,7 +438,8 @@ void Consumers::Reorder(Subscription& subscription) {
     const std::unique_ptr<SubscribedQueue> old = Renew(queue, queue->progress.cursor());
     queue->fallbacks = old->fallbacks;
     if (!begins_again) queue->progress.ordered()->TakeOver(old->progress);
-    if (begins_again) queue->reset_mark = ResetMark(context_.term, context_.serials);  // what was out is void, also for later leaders
+    const std::optional<int64_t> repeats_from = subscription.ordered() ? std::optional(queue->progress.cursor()) : std::nullopt;
+    if (begins_again) queue->reset_mark = ResetMark(context_.term, context_.serials, repeats_from);  // what was out is void, also for later leaders
     queue->progress.ContinueCounts(old->progress.counts(), GapsIn(*subscription.topic));
     if (queue->writes.is_worth_keeping()) topic_changes_.TellLater(*queue, ProgressWrite::kInBackground);  // else the next leader would restore what was out in the other order
   }

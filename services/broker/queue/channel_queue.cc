@@ -238,11 +238,12 @@ void ChannelQueue::Restore(const index::QueueProgress& progress, const RestoreTi
 }
 
 void ChannelQueue::ResetTo(int64_t cursor) {
-  // Nobody knows where the unread messages lie. As many as can come again were offered already, and the rest is
-  // skipped.
+  // Nobody knows where the unread messages lie. As many as may be skipped count so, and the others were offered
+  // already.
   index::QueueCounts& counts = tally().counts;
   const int64_t unread = std::exchange(counts.ended[Outcome::kUnread], 0);
-  const int64_t again = std::min(unread, std::max<int64_t>(0, DoneInAll() - cursor));
+  const int64_t again =
+      std::max<int64_t>(0, std::min(unread - std::max<int64_t>(0, cursor - floor()), DoneInAll() - cursor));
   counts.also_offered -= again;
   counts.ended[Outcome::kSkipped] += unread - again;
 
@@ -281,6 +282,7 @@ bool ChannelQueue::RepeatAfter(int64_t offset, int64_t from, int64_t now_ms) {
   const Channel* const channel = FindChannel(hash);
   // After Check(), only a channel that is still skipping messages has neither a line nor reached the front.
   if (channel == nullptr || (channel->counted_to != kNone && !lines_.contains(hash))) return false;
+  if (channel->moved_to > channel->moved_from) from = std::max(from, channel->moved_to);  // What it skipped stays so.
   if (!OrderedQueue::RepeatAfter(offset, from, now_ms)) return false;
   NoteChange(hash);
   return true;

@@ -41,9 +41,10 @@ absl::Status CheckSentKind(index::TopicType type, const SendCommand& command) {
                      "' takes only messages with a channel (lite topic), and without a delay or a transaction"));
   // Dead letters keep their channel.
   if (command.type == sent_as::kLite && !command.topic.starts_with('%'))
-    return errors::MessagePropertyConflict(absl::StrCat(
-        "topic '", command.topic,
-        "' does not take messages with a channel: send them to a topic that was created with `--type lite`"));
+    return errors::MessagePropertyConflict(
+        absl::StrCat("topic '", command.topic,
+                     "' does not take messages with a channel; while it is empty, `fulmarctl topic update ",
+                     command.topic, " --type lite` changes that"));
   const SentKind kind = SentKindOf(command.type);
   if (command.is_classic || kind.topic_type == type) return absl::OkStatus();
   if (type == index::TopicType::kPriority)

@@ -262,6 +262,68 @@ TEST_F(ChannelsTest, ALoserThatFinishesAfterTheWinnerMakesTheRestComeAgain) {
   EXPECT_THAT(Read("y"), ElementsAre("a-2"));
 }
 
+TEST_F(ChannelsTest, ALateLoserBringsNothingBackThatTheWinnerHasSkipped) {
+  group().channels = ChannelMode::kExclusive;
+  Begin();
+  Ok(Add("x", {"a"}));
+  Say({"a-1", "a-2"});
+  const Delivered slow = Push("x").at(0);
+  Ok(Add("y", {"a"}, {At::kEnd}));
+  Say({"a-3"});
+  Pass(absl::Seconds(61));
+  ASSERT_THAT(Read("y"), ElementsAre("a-3"));
+
+  EXPECT_FALSE(Finish(slow).ok());
+
+  EXPECT_THAT(Read("y"), ElementsAre("a-3"));
+}
+
+TEST_F(ChannelsTest, AListenerFromBeforeAChangeOfTheModeMakesTheRestComeAgain) {
+  group().channels = ChannelMode::kAll;
+  Begin();
+  Say({"a-1", "a-2"});
+  const Delivered slow = Push("x").at(0);
+  SetMode(ChannelMode::kShared);
+  Ok(Add("x", {"a"}));
+  ASSERT_THAT(Read("x"), ElementsAre("a-1", "a-2"));
+
+  EXPECT_FALSE(Finish(slow).ok());
+
+  EXPECT_THAT(Read("x"), ElementsAre("a-2"));
+}
+
+TEST_F(ChannelsTest, AResetNeverHidesThatItHasSkippedUnreadMessages) {
+  topic().queues = 1;
+  Begin();
+  Ok(Add("x", {"a"}));
+  Say({"b-1", "a-1", "a-2"});
+  ASSERT_THAT(Read("x"), SizeIs(2));
+
+  Ok(Do([&](auto done) { shard->ResetGroupOffset("g", "chat", {.offset = 1}, done); }));
+
+  EXPECT_EQ(Balance().ended[Outcome::kSkipped], 1);
+  EXPECT_EQ(Balance().offered, 5);
+}
+
+TEST_F(ChannelsTest, AReceiveFromBeforeTheTopicBecameLiteGetsNoChannel) {
+  topic().type = index::TopicType::kMixed;
+  group().order = index::DeliveryOrder::kConcurrent;
+  Begin();
+  std::optional<absl::StatusOr<std::vector<Delivered>>> early;
+  shard->Receive(MakeReceive("chat", "g", {.wait = absl::Seconds(20)}), [&early](auto got) { early = std::move(got); });
+  Pass(absl::Seconds(1));
+  index::TopicDefinition lite = topic();
+  lite.type = index::TopicType::kLite;
+  definitions.UpdateTopic(lite, [](const auto&) {});
+  Pass(absl::Seconds(1));
+
+  Say({"a-1", "b-1"});
+
+  EXPECT_FALSE(Await(early).ok());
+  Ok(Add("x", {"a"}));
+  EXPECT_THAT(Read("x"), ElementsAre("a-1"));
+}
+
 TEST_F(ChannelsTest, TwoNamesWithOneHashAreNeverMixed) {
   const std::string one = "oilifkafkimlicjk", other = "ibplgnpliipammgd";
   ASSERT_EQ(MessageGroupHash(one), MessageGroupHash(other));

@@ -85,9 +85,9 @@ absl::StatusOr<TopicDefinition> WantedTopic(const Fields& fields, const TopicDef
   FULMAR_RETURN_IF_ERROR(TakeAttributes(fields.Text("attributes"), topic));
   const bool is_changed = known != nullptr && topic != *known;
   if (is_changed && (topic.type == TopicType::kLite || known->type == TopicType::kLite))
-    return errors::BadRequest(
-        absl::StrCat("topic '", topic.name,
-                     "' exists, but a lite topic gets its type and queues when it is created, and keeps them"));
+    return errors::BadRequest(absl::StrCat("topic '", topic.name,
+                                           "' exists, but a lite topic keeps its type and queues, and only fulmarctl "
+                                           "topic update can make an empty topic lite"));
   if (known != nullptr && topic.type != known->type && known->type != TopicType::kMixed)
     return errors::BadRequest(absl::StrCat("topic '", topic.name, "' has the type ", NameOf(known->type),
                                            ", which only fulmarctl topic update can change"));

@@ -8,7 +8,7 @@ const some = (amount: Amount, one: string, many = `${one}s`) => `${count(amount)
 const findings: Partial<Record<string, [string, string]>> = {
   suspended: ["The group is suspended, so it receives nothing.", "Resume it when its consumers are ready."],
   blocked: [
-    "The message at offset {offset} in queue {queue} of {topic} on {shard} has failed or was not acknowledged (attempt {attempt}), and later messages must wait for it to keep their order.",
+    "The message at offset {offset} in queue {queue} of {topic} on {shard} has failed, was paused or was not acknowledged (attempt {attempt}), and later messages must wait for it to keep their order.",
     "Fix the consumer, or skip the message or make it a dead letter.",
   ],
   unacknowledged: [

@@ -12,7 +12,7 @@ export const findings: Record<string, [string, string]> = {
     "请启动应用，并检查其接入点和消费者组名称。如果不再需要此组，请将其删除。",
   ],
   blocked: [
-    "{topic} 在 {shard} 上队列 {queue} 中位点为 {offset} 的消息消费失败或未被确认（第 {attempt} 次），为保持顺序，后续消息都在等待。",
+    "{topic} 在 {shard} 上队列 {queue} 中位点为 {offset} 的消息消费失败、已暂停或未被确认（第 {attempt} 次），为保持顺序，后续消息都在等待。",
     "请修复消费者，或跳过这条消息。",
   ],
   unacknowledged: [
