@@ -159,7 +159,7 @@ TEST(DefinitionsTest, UnknownFormatsAndEnumValuesAreDataLoss) {
   topic[0] = 4;
   EXPECT_EQ(DecodeTopic(topic).status().code(), absl::StatusCode::kDataLoss);
   topic = Encode(SomeTopic());
-  topic[1 + 7 + 4 + 8] = 5;  // no such topic type
+  topic[1 + 7 + 4 + 8] = 7;  // no such topic type
   EXPECT_EQ(DecodeTopic(topic).status().code(), absl::StatusCode::kDataLoss);
   std::string group = Encode(SomeGroup());
   group[1 + 8 + 8] = 0;  // no such order

@@ -57,7 +57,7 @@ constexpr Cause kExpiring{
 constexpr Cause kRemoving{"removing", v1::Finding::DEGRADED,
                           "Retention removes messages of {topic} before {group} consumes them: {messages} so far, the "
                           "last one {seconds} s ago.",
-                          "Add consumers, or let the topic keep its unconsumed messages longer."};
+                          "Add consumers, or let the topic keep its messages longer."};
 constexpr Cause kGivingUp{"giving_up", v1::Finding::DEGRADED,
                           "Clients of {group} give up messages of {topic} after the last attempt: {messages} so far, "
                           "the last one {seconds} s ago.",

@@ -50,6 +50,7 @@ struct ChannelSubscriptions::Change {
   absl::btree_map<uint64_t, std::string_view> added;
   std::vector<std::pair<uint64_t, uint64_t>> removed;        // client and channel
   absl::btree_map<uint64_t, std::vector<std::string>> lost;  // by the client that is to be told
+  std::vector<uint64_t> forgotten;                           // losses of this client
   absl::btree_map<uint64_t, int64_t> moves;
 };
 
@@ -84,7 +85,7 @@ ChannelQueue& ChannelSubscriptions::QueueOf(Subscription& place, uint64_t channe
 }
 
 void ChannelSubscriptions::Recount(const Subscription& place) {
-  const size_t now = place.channels()->members.size();
+  const size_t now = place.channels()->members.size() + place.channels()->members.losses();
   subscriptions_ += now;
   subscriptions_ -= std::exchange(places_[{place.topic_id, place.id}], now);
 }
@@ -169,22 +170,15 @@ absl::StatusOr<ChannelSubscriptions::Change> ChannelSubscriptions::Plan(Subscrip
     if (!is_list || (!named.contains(channel) && !crossed.contains(channel)))
       change.removed.emplace_back(client, channel);
   }
+  for (const auto& [channel, name] : change.is_partial ? ChannelMembers::Losses() : members.LossesOf(client)) {
+    if (!is_list || (!crossed.contains(channel) && (!named.contains(channel) || !is_exclusive)))
+      change.forgotten.push_back(channel);
+  }
   for (const auto& [channel, name] : named) {
-    const auto remove = [&, hash = channel](uint64_t from) {
-      if (members.Has(from, hash)) change.removed.emplace_back(from, hash);
-    };
-    if (command.action == ChannelAction::kRemove) remove(client);
-    if (!adds || crossed.contains(channel)) continue;
-    if (is_exclusive && is_list && members.FirstSubscriberOf(channel).value_or(client) != client) {
-      remove(client);
-      change.lost[client].emplace_back(name);
-      continue;
-    }
-    for (const uint64_t other : is_exclusive ? members.SubscribersOf(channel) : std::vector<uint64_t>()) {
-      if (other == client) continue;
-      remove(other);
-      change.lost[other].emplace_back(name);
-    }
+    if (change.is_partial && members.LossesOf(client).contains(channel)) change.forgotten.push_back(channel);
+    if (command.action == ChannelAction::kRemove && members.Has(client, channel))
+      change.removed.emplace_back(client, channel);
+    if (!adds || crossed.contains(channel) || (is_exclusive && !PlanTakeover(members, channel, name, change))) continue;
     if (!members.Has(client, channel)) change.added[channel] = name;
     if (command.start.at == ChannelStart::At::kPosition) continue;
     const Queue& queue = place.queues().At(place.HomeOf(channel)).queue;
@@ -194,19 +188,41 @@ absl::StatusOr<ChannelSubscriptions::Change> ChannelSubscriptions::Plan(Subscrip
   return change;
 }
 
+bool ChannelSubscriptions::PlanTakeover(const ChannelMembers& members, uint64_t channel, std::string_view name,
+                                        Change& change) const {
+  const auto lose = [&](uint64_t loser) {
+    if (members.Has(loser, channel)) change.removed.emplace_back(loser, channel);
+    change.lost[loser].emplace_back(name);
+  };
+  if (!change.is_partial) {
+    const uint64_t owner = members.FirstSubscriberOf(channel).value_or(change.client);
+    const bool has_other_owner = owner != change.client && rules_.clients.NumberOf(owner) != 0;
+    const bool has_lost =
+        members.LossesOf(change.client).contains(channel) || (has_other_owner && !members.IsInherited(owner));
+    if (has_lost) lose(change.client);
+    if (has_lost || has_other_owner) return false;
+  }
+  for (const uint64_t other : members.SubscribersOf(channel)) {
+    if (other != change.client) lose(other);
+  }
+  return true;
+}
+
 // Only a request that needs more than it frees is refused, so repeats and removals pass at a limit.
 absl::Status ChannelSubscriptions::CheckRoom(const Subscription& place, const SubscribeChannelsCommand& command,
                                              const Change& change) {
-  const size_t added = change.added.size(), removed = change.removed.size();
   const auto is_own = [&change](const auto& removal) { return removal.first == change.client; };
-  const size_t own = place.channels()->members.CountOf(change.client) + added -
-                     static_cast<size_t>(std::ranges::count_if(change.removed, is_own));
+  const size_t added = change.added.size(),
+               removed = static_cast<size_t>(std::ranges::count_if(change.removed, is_own));
+  const size_t own = place.channels()->members.CountOf(change.client) + added - removed;
   if (own > index::kMaxChannelsOfClient)
     return errors::LiteSubscriptionQuotaExceeded(absl::StrCat("the client would have ", own, " channels of topic '",
                                                               command.topic, "', and may have ",
                                                               index::kMaxChannelsOfClient));
   const size_t most = context_.options.max_client_bytes / kBytesOfSubscription;
-  if (added > removed && subscriptions_ + added - removed > most)
+  // A channel that is taken over leaves a loss behind, so that frees nothing.
+  const size_t freed = removed + change.forgotten.size();
+  if (added > freed && subscriptions_ + added - freed > most)
     return errors::LiteSubscriptionQuotaExceeded(
         absl::StrCat("shard '", context_.options.name, "' has room for ", most,
                      " subscriptions to channels; raise server.client_memory_bytes"));
@@ -224,6 +240,8 @@ void ChannelSubscriptions::Apply(Subscription& place, const Change& change, Done
     rows.push_back(Remove(place, client, channel));
     if (change.is_partial) members.NoteChange(client, channel, context_.NowMs());
   }
+  if (!change.is_partial) members.NoteList(change.client);
+  for (const uint64_t channel : change.forgotten) rows.push_back(ForgetLoss(place, change.client, channel));
   for (const auto& [channel, name] : change.added) {
     members.Add(change.client, channel);
     QueueOf(place, channel).Want(channel, name);
@@ -236,14 +254,18 @@ void ChannelSubscriptions::Apply(Subscription& place, const Change& change, Done
   }
   // Its progress tells the next leader of the place.
   if (!place.queues().first().writes.ServiceHasAny()) rules_.changes.Changed(place.queues().first());
-  Recount(place);
-  wake_(place);
 
   // The loser is told at once, or it might hear of it only after it has taken the channel back.
   for (const auto& [client, channels] : change.lost) {
+    for (const std::string& name : channels) {
+      if (members.AddLoss(client, MessageGroupHash(name), name))
+        rows.push_back({KeyOfSubscriber(place, client, name), kLoserValue});
+    }
     const std::string id = rules_.clients.IdOf(rules_.clients.NumberOf(client));
     if (!id.empty()) tell_({id, place.group_name(), place.topic_name(), client, channels});
   }
+  Recount(place);
+  wake_(place);
   ChannelWrites& writes = rules_.consumers.channel_writes();
   writes.WriteTogether(std::move(rows));
   writes.WhenKept(
@@ -266,10 +288,16 @@ ChannelRow ChannelSubscriptions::Remove(Subscription& place, uint64_t client, ui
   return {KeyOfSubscriber(place, client, queue.NameOf(channel)), ""};
 }
 
+ChannelRow ChannelSubscriptions::ForgetLoss(Subscription& place, uint64_t client, uint64_t channel) {
+  return {KeyOfSubscriber(place, client, place.channels()->members.ForgetLoss(client, channel)), ""};
+}
+
 void ChannelSubscriptions::RemoveClient(Subscription& place, uint64_t client) {
   std::vector<ChannelRow> rows;
   for (const uint64_t channel : place.channels()->members.ChannelsOf(client))
     rows.push_back(Remove(place, client, channel));
+  const ChannelMembers::Losses& losses = place.channels()->members.LossesOf(client);
+  while (!losses.empty()) rows.push_back(ForgetLoss(place, client, losses.begin()->first));
   common::CountVisits(rows.size());
   rules_.consumers.channel_writes().Write(std::move(rows));
   Recount(place);
@@ -327,15 +355,17 @@ bool ChannelSubscriptions::LoadSome(Subscription& place) {
   const std::string prefix = PrefixOfSubscribers(place.topic_id, index::IdOf(place.group->definition));
   if (rules_.consumers.channel_writes().IsWriting(prefix)) return false;
   std::string from = std::max(prefix, *readers.loads_from);
-  const absl::StatusOr<bool> is_done = context_.state.channels().NextKeys(prefix, from, [&](const ChannelKey& key) {
-    common::CountVisits(1);
-    const uint64_t channel = MessageGroupHash(key.channel);
-    ChannelQueue& queue = QueueOf(place, channel);
-    if (const std::string_view known = queue.NameOf(channel); !known.empty() && known != key.channel) return;
-    queue.Want(channel, key.channel);
-    readers.members.Add(key.owner, channel);
-    readers.members.Await(key.owner, context_.NowMs() + kSubscriberReturnsWithinMs);
-  });
+  const absl::StatusOr<bool> is_done =
+      context_.state.channels().NextKeys(prefix, from, [&](const ChannelKey& key, std::string_view value) {
+        common::CountVisits(1);
+        const uint64_t channel = MessageGroupHash(key.channel);
+        readers.members.Inherit(key.owner, context_.NowMs() + kSubscriberReturnsWithinMs);
+        if (value == kLoserValue) return void(readers.members.AddLoss(key.owner, channel, key.channel));
+        ChannelQueue& queue = QueueOf(place, channel);
+        if (const std::string_view known = queue.NameOf(channel); !known.empty() && known != key.channel) return;
+        queue.Want(channel, key.channel);
+        readers.members.Add(key.owner, channel);
+      });
   context_.state.ReportDamage(is_done.status());
   readers.loads_from = is_done.value_or(false) ? std::nullopt : std::optional(from);
   Recount(place);

@@ -19,8 +19,8 @@ namespace fulmar::broker {
 // Which client gets which channels of a lite topic.
 //
 // A subscription to a channel is a row in the log, and lasts as long as ClientTable knows its client. In an exclusive
-// group, adding a channel takes it from the others, but a complete list never does: some clients go on naming a channel
-// that they have lost.
+// group, adding a channel takes it from the others. Some clients never hear of that, and go on naming the channel in
+// their complete lists. So the loss is a row too, until the loser adds the channel again or stops naming it.
 //
 // Borrows everything. Leader only, and also while it claims. Crash: what was answered is kept.
 class ChannelSubscriptions {
@@ -62,9 +62,12 @@ class ChannelSubscriptions {
   absl::StatusOr<Subscription*> PlaceOf(const SubscribeChannelsCommand& command);
   // Changes nothing.
   absl::StatusOr<Change> Plan(Subscription& place, const SubscribeChannelsCommand& command);
+  // The part of Plan() for one channel that the client adds or lists in an exclusive group. False: it does not get it.
+  bool PlanTakeover(const ChannelMembers& members, uint64_t channel, std::string_view name, Change& change) const;
   absl::Status CheckRoom(const Subscription& place, const SubscribeChannelsCommand& command, const Change& change);
   void Apply(Subscription& place, const Change& change, DoneStatus done);
   ChannelRow Remove(Subscription& place, uint64_t client, uint64_t channel);
+  static ChannelRow ForgetLoss(Subscription& place, uint64_t client, uint64_t channel);
   void RemoveClient(Subscription& place, uint64_t client);
   void Recount(const Subscription& place);
   void AnswerWaiting();

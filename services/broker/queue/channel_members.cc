@@ -2,6 +2,8 @@
 
 #include <iterator>
 
+#include "services/index/definitions.h"
+
 namespace fulmar::broker {
 namespace {
 
@@ -39,18 +41,37 @@ absl::btree_set<uint64_t> ChannelMembers::ChangedLately(uint64_t client) const {
   return channels;
 }
 
+bool ChannelMembers::AddLoss(uint64_t client, uint64_t channel, std::string_view name) {
+  Losses& losses = members_[client].losses;
+  if (losses.size() >= index::kMaxChannelsOfClient || !losses.try_emplace(channel, name).second) return false;
+  ++losses_;
+  return true;
+}
+
+std::string ChannelMembers::ForgetLoss(uint64_t client, uint64_t channel) {
+  --losses_;
+  return std::move(members_.at(client).losses.extract(channel).mapped());
+}
+
+void ChannelMembers::Inherit(uint64_t client, int64_t until_ms) {
+  Member& member = members_[client];
+  member.awaited_until_ms = until_ms;
+  member.is_inherited = true;
+}
+
 std::vector<uint64_t> ChannelMembers::Sweep(int64_t now_ms, absl::FunctionRef<bool(uint64_t client)> is_here) {
   std::vector<uint64_t> gone;
   for (auto it = members_.begin(); it != members_.end();) {
     auto& [client, member] = *it;
     std::erase_if(member.changes, [now_ms](const auto& change) { return now_ms - change.first > kListsCrossWithinMs; });
     member.changes.shrink_to_fit();
+    const bool has_rows = !member.channels.empty() || !member.losses.empty();
     if (is_here(client)) {
       member.awaited_until_ms = INT64_MIN;
-    } else if (now_ms >= member.awaited_until_ms && !member.channels.empty()) {
+    } else if (now_ms >= member.awaited_until_ms && has_rows) {
       gone.push_back(client);
     }
-    it = member.channels.empty() && member.changes.empty() ? members_.erase(it) : std::next(it);
+    it = !has_rows && member.changes.empty() ? members_.erase(it) : std::next(it);
   }
   return gone;
 }

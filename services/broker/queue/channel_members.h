@@ -4,9 +4,12 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
+#include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
 
@@ -27,8 +30,20 @@ class ChannelMembers {
   void NoteChange(uint64_t client, uint64_t channel, int64_t now_ms);
   absl::btree_set<uint64_t> ChangedLately(uint64_t client) const;
 
-  // A subscriber of an earlier leader has this long to call.
-  void Await(uint64_t client, int64_t until_ms) { members_[client].awaited_until_ms = until_ms; }
+  // The exclusive channels that were taken from the client, and that it may still believe to have.
+  using Losses = absl::btree_map<uint64_t, std::string>;
+  const Losses& LossesOf(uint64_t client) const { return Of(client).losses; }
+  // False: it was known, or the client has more losses than a complete list can name, and so sends none.
+  bool AddLoss(uint64_t client, uint64_t channel, std::string_view name);
+  // Returns the channel's name.
+  std::string ForgetLoss(uint64_t client, uint64_t channel);
+  size_t losses() const { return losses_; }
+
+  // A subscriber of an earlier leader has this long to call. Until its next complete list, its channels are only
+  // *inherited*: the log may have been restored.
+  void Inherit(uint64_t client, int64_t until_ms);
+  bool IsInherited(uint64_t client) const { return Of(client).is_inherited; }
+  void NoteList(uint64_t client) { members_[client].is_inherited = false; }
   // Forgets old changes, and returns the subscribers that are gone.
   std::vector<uint64_t> Sweep(int64_t now_ms, absl::FunctionRef<bool(uint64_t client)> is_here);
 
@@ -57,6 +72,8 @@ class ChannelMembers {
     uint64_t last_offer = 0;
     std::vector<std::pair<int64_t, uint64_t>> changes;  // time and channel
     int64_t awaited_until_ms = INT64_MIN;
+    bool is_inherited = false;
+    Losses losses;
   };
   // Returns an empty one for a client without subscriptions.
   const Member& Of(uint64_t client) const;
@@ -64,6 +81,7 @@ class ChannelMembers {
   std::map<uint64_t, Member> members_;
   absl::btree_set<std::pair<uint64_t, uint64_t>> subscribers_;  // channel and client
   absl::btree_set<uint64_t> woken_;
+  size_t losses_ = 0;
 };
 
 }  // namespace fulmar::broker

@@ -35,7 +35,8 @@ struct ChannelKey {
 std::string EncodeChannelKey(const ChannelKey& key);
 std::optional<ChannelKey> DecodeChannelKey(std::string_view bytes);
 std::string PrefixOfSubscribers(uint32_t topic_id, uint64_t group_id);
-inline constexpr char kSubscriberValue[] = "\1";
+// The values of a subscriber's row. With the second, another member has taken the channel from it.
+inline constexpr char kSubscriberValue[] = "\1", kLoserValue[] = "\2";
 
 // How far a group is in one channel.
 struct ChannelPosition {

@@ -81,13 +81,15 @@ absl::StatusOr<std::string> ChannelRows::ValueOf(std::string_view key) const {
   return std::string(stored.body);
 }
 
-absl::StatusOr<bool> ChannelRows::NextKeys(std::string_view prefix, std::string& from,
-                                           absl::FunctionRef<void(const ChannelKey&)> visit) const {
+absl::StatusOr<bool> ChannelRows::NextKeys(
+    std::string_view prefix, std::string& from,
+    absl::FunctionRef<void(const ChannelKey&, std::string_view value)> visit) const {
   const auto row = kv_.Scan(from, index::PrefixEnd(prefix));
   for (size_t left = kLookUpsPerSlice * kEntriesPerLookUp / 2; row->Valid() && left > 0; row->Next(), --left) {
     const std::optional<ChannelKey> key = DecodeChannelKey(row->key());
     if (!key) return ImpossibleChannelKey();
-    visit(*key);
+    FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(row->value()));
+    visit(*key, stored.body);
   }
   FULMAR_RETURN_IF_ERROR(row->status());
   if (row->Valid()) from = row->key();

@@ -59,9 +59,9 @@ class ChannelRows {
   // ---- readers
   // The value is empty if there is no such row.
   absl::StatusOr<std::string> ValueOf(std::string_view key) const;
-  // Visits some keys with this prefix. `from` begins as the prefix, and says where to go on. True: that was all.
+  // Visits some rows with this prefix. `from` begins as the prefix, and says where to go on. True: that was all.
   absl::StatusOr<bool> NextKeys(std::string_view prefix, std::string& from,
-                                absl::FunctionRef<void(const ChannelKey&)> visit) const;
+                                absl::FunctionRef<void(const ChannelKey&, std::string_view value)> visit) const;
   // The same for the rows that were last written below `end`, as far as `matters` picks them. `from` begins empty.
   absl::StatusOr<bool> NextBelow(LogPosition end, std::string& from, absl::FunctionRef<bool(const ChannelKey&)> matters,
                                  absl::FunctionRef<void(std::string_view key)> visit) const;

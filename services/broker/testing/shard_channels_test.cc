@@ -324,6 +324,45 @@ TEST_F(ChannelsTest, AReceiveFromBeforeTheTopicBecameLiteGetsNoChannel) {
   EXPECT_THAT(Read("x"), ElementsAre("a-1"));
 }
 
+TEST_F(ChannelsTest, ALoserThatGoesOnNamingItsChannelDoesNotGetItBackWhenTheWinnerLeaves) {
+  group().channels = ChannelMode::kExclusive;
+  Begin();
+  Ok(Add("x", {"a", "b"}));
+  Ok(Add("y", {"a", "b"}));
+  Ok(Sync("y", Action::kRemoveAll, {}));
+  Crash();
+  Say({"a-1", "b-1"});
+
+  Ok(Sync("x", Action::kReplace, {"a", "b"}));
+  EXPECT_THAT(Read("x"), IsEmpty());
+
+  Ok(Add("x", {"a"}));
+  Ok(Sync("x", Action::kReplace, {"a"}));
+  EXPECT_THAT(Read("x"), ElementsAre("a-1"));
+  EXPECT_EQ(Rows("zs"), 1U);
+}
+
+// As after a restore, the log knows only the owners from before "z".
+TEST_F(ChannelsTest, AnOwnerThatOnlyTheLogKnowsEvictsNobody) {
+  group().channels = ChannelMode::kExclusive;
+  Begin();
+  Ok(Add("x", {"a"}));
+  Ok(Add("y", {"b"}));
+  alive = {"y", "z"};
+  Crash();
+  Say({"a-1", "b-1"});
+
+  Ok(Sync("z", Action::kReplace, {"a", "b"}));
+  EXPECT_THAT(Read("z"), ElementsAre("a-1"));
+  Ok(Sync("y", Action::kReplace, {}));
+  Ok(Sync("z", Action::kReplace, {"a", "b"}));
+  EXPECT_THAT(Read("z"), ElementsAre("b-1"));
+  EXPECT_THAT(told, IsEmpty());
+
+  Ok(Sync("late", Action::kReplace, {"b"}));
+  EXPECT_THAT(told, ElementsAre("late lost b"));
+}
+
 TEST_F(ChannelsTest, TwoNamesWithOneHashAreNeverMixed) {
   const std::string one = "oilifkafkimlicjk", other = "ibplgnpliipammgd";
   ASSERT_EQ(MessageGroupHash(one), MessageGroupHash(other));

@@ -114,7 +114,7 @@ TEST_F(ShardTest, AReceiveTakesAtMostWhatIsAllowed) {
 
 TEST_F(ShardTest, OtherMessageTypesAreRefusedAndNeverStoredAsNormal) {
   world.Start();
-  for (const int type : {5, 0}) {  // lite, none
+  for (const int type : {7, 0}) {  // unknown, none
     SendCommand command = ShardWorld::MakeSend("t", {"x"}, "");
     command.type = static_cast<uint8_t>(type);
     std::optional<absl::StatusOr<std::vector<SendOutcome>>> answer;
