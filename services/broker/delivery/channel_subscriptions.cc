@@ -16,6 +16,7 @@ using ChannelAction = SubscribeChannelsCommand::Action;
 
 // After a long outage, gRPC pauses for up to 144 s before it connects again.
 constexpr int64_t kSubscriberReturnsWithinMs = 180'000;
+constexpr int64_t kReservesMs = 86'400'000;
 // An idle one with a name of 64 bytes, in ChannelQueue and ChannelMembers.
 constexpr size_t kBytesOfSubscription = 320;
 constexpr size_t kMostMovedAtOnce = 100;  // Each takes some look-ups.
@@ -50,7 +51,8 @@ struct ChannelSubscriptions::Change {
   absl::btree_map<uint64_t, std::string_view> added;
   std::vector<std::pair<uint64_t, uint64_t>> removed;        // client and channel
   absl::btree_map<uint64_t, std::vector<std::string>> lost;  // by the client that is to be told
-  std::vector<uint64_t> forgotten;                           // losses of this client
+  std::vector<uint64_t> unlisted;                            // channels of this client that its list lacks
+  std::vector<uint64_t> unreserved;
   absl::btree_map<uint64_t, int64_t> moves;
 };
 
@@ -85,7 +87,7 @@ ChannelQueue& ChannelSubscriptions::QueueOf(Subscription& place, uint64_t channe
 }
 
 void ChannelSubscriptions::Recount(const Subscription& place) {
-  const size_t now = place.channels()->members.size() + place.channels()->members.losses();
+  const size_t now = place.channels()->members.size() + place.channels()->members.reservations();
   subscriptions_ += now;
   subscriptions_ -= std::exchange(places_[{place.topic_id, place.id}], now);
 }
@@ -167,18 +169,20 @@ absl::StatusOr<ChannelSubscriptions::Change> ChannelSubscriptions::Plan(Subscrip
 
   const absl::btree_set<uint64_t> crossed = is_list ? members.ChangedLately(client) : absl::btree_set<uint64_t>();
   for (const uint64_t channel : change.is_partial ? std::vector<uint64_t>() : members.ChannelsOf(client)) {
-    if (!is_list || (!named.contains(channel) && !crossed.contains(channel)))
-      change.removed.emplace_back(client, channel);
+    if (!is_list) change.removed.emplace_back(client, channel);
+    if (is_list && !named.contains(channel) && !crossed.contains(channel)) change.unlisted.push_back(channel);
   }
-  for (const auto& [channel, name] : change.is_partial ? ChannelMembers::Losses() : members.LossesOf(client)) {
-    if (!is_list || (!crossed.contains(channel) && (!named.contains(channel) || !is_exclusive)))
-      change.forgotten.push_back(channel);
+  for (const uint64_t channel : change.is_partial ? std::vector<uint64_t>() : members.ReservedFor(client)) {
+    if (!is_list || !named.contains(channel)) change.unreserved.push_back(channel);
   }
   for (const auto& [channel, name] : named) {
-    if (change.is_partial && members.LossesOf(client).contains(channel)) change.forgotten.push_back(channel);
-    if (command.action == ChannelAction::kRemove && members.Has(client, channel))
-      change.removed.emplace_back(client, channel);
+    const ChannelMembers::Reservation* const reserved = members.ReservationOf(channel);
+    if (command.action == ChannelAction::kRemove) {
+      if (members.Has(client, channel)) change.removed.emplace_back(client, channel);
+      if (reserved != nullptr && reserved->client == client) change.unreserved.push_back(channel);
+    }
     if (!adds || crossed.contains(channel) || (is_exclusive && !PlanTakeover(members, channel, name, change))) continue;
+    if (reserved != nullptr) change.unreserved.push_back(channel);
     if (!members.Has(client, channel)) change.added[channel] = name;
     if (command.start.at == ChannelStart::At::kPosition) continue;
     const Queue& queue = place.queues().At(place.HomeOf(channel)).queue;
@@ -189,19 +193,18 @@ absl::StatusOr<ChannelSubscriptions::Change> ChannelSubscriptions::Plan(Subscrip
 }
 
 bool ChannelSubscriptions::PlanTakeover(const ChannelMembers& members, uint64_t channel, std::string_view name,
-                                        Change& change) const {
+                                        Change& change) {
   const auto lose = [&](uint64_t loser) {
     if (members.Has(loser, channel)) change.removed.emplace_back(loser, channel);
     change.lost[loser].emplace_back(name);
   };
-  if (!change.is_partial) {
-    const uint64_t owner = members.FirstSubscriberOf(channel).value_or(change.client);
-    const bool has_other_owner = owner != change.client && rules_.clients.NumberOf(owner) != 0;
-    const bool has_lost =
-        members.LossesOf(change.client).contains(channel) || (has_other_owner && !members.IsInherited(owner));
-    if (has_lost) lose(change.client);
-    if (has_lost || has_other_owner) return false;
+  const ChannelMembers::Reservation* const reserved = members.ReservationOf(channel);
+  const bool is_reserved = reserved != nullptr && reserved->client == change.client && reserved->name == name;
+  if (!change.is_partial && !is_reserved && members.FirstSubscriberOf(channel) != change.client) {
+    lose(change.client);
+    return false;
   }
+  if (reserved != nullptr && reserved->client != change.client) lose(reserved->client);
   for (const uint64_t other : members.SubscribersOf(channel)) {
     if (other != change.client) lose(other);
   }
@@ -213,15 +216,14 @@ absl::Status ChannelSubscriptions::CheckRoom(const Subscription& place, const Su
                                              const Change& change) {
   const auto is_own = [&change](const auto& removal) { return removal.first == change.client; };
   const size_t added = change.added.size(),
-               removed = static_cast<size_t>(std::ranges::count_if(change.removed, is_own));
+               removed = static_cast<size_t>(std::ranges::count_if(change.removed, is_own)) + change.unlisted.size();
   const size_t own = place.channels()->members.CountOf(change.client) + added - removed;
   if (own > index::kMaxChannelsOfClient)
     return errors::LiteSubscriptionQuotaExceeded(absl::StrCat("the client would have ", own, " channels of topic '",
                                                               command.topic, "', and may have ",
                                                               index::kMaxChannelsOfClient));
   const size_t most = context_.options.max_client_bytes / kBytesOfSubscription;
-  // A channel that is taken over leaves a loss behind, so that frees nothing.
-  const size_t freed = removed + change.forgotten.size();
+  const size_t freed = change.removed.size() + change.unlisted.size() + change.unreserved.size();
   if (added > freed && subscriptions_ + added - freed > most)
     return errors::LiteSubscriptionQuotaExceeded(
         absl::StrCat("shard '", context_.options.name, "' has room for ", most,
@@ -240,8 +242,8 @@ void ChannelSubscriptions::Apply(Subscription& place, const Change& change, Done
     rows.push_back(Remove(place, client, channel));
     if (change.is_partial) members.NoteChange(client, channel, context_.NowMs());
   }
-  if (!change.is_partial) members.NoteList(change.client);
-  for (const uint64_t channel : change.forgotten) rows.push_back(ForgetLoss(place, change.client, channel));
+  for (const uint64_t channel : change.unlisted) rows.push_back(Lapse(place, change.client, channel));
+  for (const uint64_t channel : change.unreserved) rows.push_back(EndReservation(place, channel));
   for (const auto& [channel, name] : change.added) {
     members.Add(change.client, channel);
     QueueOf(place, channel).Want(channel, name);
@@ -257,10 +259,6 @@ void ChannelSubscriptions::Apply(Subscription& place, const Change& change, Done
 
   // The loser is told at once, or it might hear of it only after it has taken the channel back.
   for (const auto& [client, channels] : change.lost) {
-    for (const std::string& name : channels) {
-      if (members.AddLoss(client, MessageGroupHash(name), name))
-        rows.push_back({KeyOfSubscriber(place, client, name), kLoserValue});
-    }
     const std::string id = rules_.clients.IdOf(rules_.clients.NumberOf(client));
     if (!id.empty()) tell_({id, place.group_name(), place.topic_name(), client, channels});
   }
@@ -288,16 +286,29 @@ ChannelRow ChannelSubscriptions::Remove(Subscription& place, uint64_t client, ui
   return {KeyOfSubscriber(place, client, queue.NameOf(channel)), ""};
 }
 
-ChannelRow ChannelSubscriptions::ForgetLoss(Subscription& place, uint64_t client, uint64_t channel) {
-  return {KeyOfSubscriber(place, client, place.channels()->members.ForgetLoss(client, channel)), ""};
+ChannelRow ChannelSubscriptions::Lapse(Subscription& place, uint64_t client, uint64_t channel) {
+  ChannelMembers& members = place.channels()->members;
+  ChannelRow row = Remove(place, client, channel);
+  if (place.group->definition.channels == index::ChannelMode::kExclusive && !members.FirstSubscriberOf(channel)) {
+    members.Reserve(client, channel, QueueOf(place, channel).NameOf(channel));
+    row.value = kReservedValue;
+  }
+  return row;
 }
 
-void ChannelSubscriptions::RemoveClient(Subscription& place, uint64_t client) {
+ChannelRow ChannelSubscriptions::EndReservation(Subscription& place, uint64_t channel) {
+  const ChannelMembers::Reservation ended = place.channels()->members.EndReservation(channel);
+  return {KeyOfSubscriber(place, ended.client, ended.name), ""};
+}
+
+void ChannelSubscriptions::RemoveClient(Subscription& place, uint64_t client, bool may_return) {
+  const ChannelMembers& members = place.channels()->members;
   std::vector<ChannelRow> rows;
-  for (const uint64_t channel : place.channels()->members.ChannelsOf(client))
-    rows.push_back(Remove(place, client, channel));
-  const ChannelMembers::Losses& losses = place.channels()->members.LossesOf(client);
-  while (!losses.empty()) rows.push_back(ForgetLoss(place, client, losses.begin()->first));
+  for (const uint64_t channel : members.ChannelsOf(client))
+    rows.push_back(may_return ? Lapse(place, client, channel) : Remove(place, client, channel));
+  if (!may_return) {
+    for (const uint64_t channel : members.ReservedFor(client)) rows.push_back(EndReservation(place, channel));
+  }
   common::CountVisits(rows.size());
   rules_.consumers.channel_writes().Write(std::move(rows));
   Recount(place);
@@ -309,7 +320,7 @@ void ChannelSubscriptions::Leave(const ClientRef& client, std::string_view group
   for (const uint64_t id : rules_.consumers.IdsOfGroup(group)) {
     Subscription* const place = Find(id);
     if (place != nullptr && !place->channels()->loads_from)
-      RemoveClient(*place, ClientHash(client.client_id, client.nonce));
+      RemoveClient(*place, ClientHash(client.client_id, client.nonce), /*may_return=*/false);
   }
 }
 
@@ -317,8 +328,11 @@ void ChannelSubscriptions::Sweep() {
   rules_.consumers.channel_writes().RepeatRefused();
   AnswerWaiting();  // Their place may have gone.
   const auto is_here = [this](uint64_t client) { return rules_.clients.NumberOf(client) != 0; };
+  // Reservations give way before subscriptions are refused.
+  const bool is_crowded = subscriptions_ * kBytesOfSubscription > context_.options.max_client_bytes / 10 * 9;
+  const int64_t reserves_ms = is_crowded ? kSubscriberReturnsWithinMs : kReservesMs;
   Slices::Run(context_, rules_.consumers.life(), common::Work::kGroups,
-              [this, is_here, from = std::pair<uint32_t, uint64_t>()]() mutable {
+              [this, is_here, reserves_ms, from = std::pair<uint32_t, uint64_t>()]() mutable {
                 const common::SliceBudget budget;
                 for (auto next = places_.lower_bound(from); next != places_.end(); next = places_.upper_bound(from)) {
                   from = next->first;
@@ -332,8 +346,9 @@ void ChannelSubscriptions::Sweep() {
                   }
                   wake_(*place);  // Channels close only once their rows are written.
                   if (place->channels()->loads_from) continue;
-                  for (const uint64_t client : place->channels()->members.Sweep(context_.NowMs(), is_here)) {
-                    RemoveClient(*place, client);
+                  ChannelMembers& members = place->channels()->members;
+                  for (const uint64_t client : members.Sweep(context_.NowMs(), reserves_ms, is_here)) {
+                    RemoveClient(*place, client, /*may_return=*/members.CountOf(client) > 0);
                     if (budget.spent()) return false;
                   }
                 }
@@ -359,8 +374,8 @@ bool ChannelSubscriptions::LoadSome(Subscription& place) {
       context_.state.channels().NextKeys(prefix, from, [&](const ChannelKey& key, std::string_view value) {
         common::CountVisits(1);
         const uint64_t channel = MessageGroupHash(key.channel);
-        readers.members.Inherit(key.owner, context_.NowMs() + kSubscriberReturnsWithinMs);
-        if (value == kLoserValue) return void(readers.members.AddLoss(key.owner, channel, key.channel));
+        readers.members.Await(key.owner, context_.NowMs() + kSubscriberReturnsWithinMs);
+        if (value == kReservedValue) return readers.members.Reserve(key.owner, channel, key.channel);
         ChannelQueue& queue = QueueOf(place, channel);
         if (const std::string_view known = queue.NameOf(channel); !known.empty() && known != key.channel) return;
         queue.Want(channel, key.channel);

@@ -18,9 +18,11 @@ namespace fulmar::broker {
 
 // Which client gets which channels of a lite topic.
 //
-// A subscription to a channel is a row in the log, and lasts as long as ClientTable knows its client. In an exclusive
-// group, adding a channel takes it from the others. Some clients never hear of that, and go on naming the channel in
-// their complete lists. So the loss is a row too, until the loser adds the channel again or stops naming it.
+// A subscription to a channel is a row in the log, and lasts as long as ClientTable knows its client. A client that
+// returns gets its channels back by its complete list.
+//
+// An exclusive channel belongs to the client that added it last. Some clients never hear of a loss and go on listing
+// the channel, so a list gives back only what the log has reserved for that client.
 //
 // Borrows everything. Leader only, and also while it claims. Crash: what was answered is kept.
 class ChannelSubscriptions {
@@ -63,12 +65,14 @@ class ChannelSubscriptions {
   // Changes nothing.
   absl::StatusOr<Change> Plan(Subscription& place, const SubscribeChannelsCommand& command);
   // The part of Plan() for one channel that the client adds or lists in an exclusive group. False: it does not get it.
-  bool PlanTakeover(const ChannelMembers& members, uint64_t channel, std::string_view name, Change& change) const;
+  static bool PlanTakeover(const ChannelMembers& members, uint64_t channel, std::string_view name, Change& change);
   absl::Status CheckRoom(const Subscription& place, const SubscribeChannelsCommand& command, const Change& change);
   void Apply(Subscription& place, const Change& change, DoneStatus done);
   ChannelRow Remove(Subscription& place, uint64_t client, uint64_t channel);
-  static ChannelRow ForgetLoss(Subscription& place, uint64_t client, uint64_t channel);
-  void RemoveClient(Subscription& place, uint64_t client);
+  // As Remove(), but the client has not asked for it. So an exclusive channel stays reserved.
+  ChannelRow Lapse(Subscription& place, uint64_t client, uint64_t channel);
+  static ChannelRow EndReservation(Subscription& place, uint64_t channel);
+  void RemoveClient(Subscription& place, uint64_t client, bool may_return);
   void Recount(const Subscription& place);
   void AnswerWaiting();
   // False: it has to wait for the log.

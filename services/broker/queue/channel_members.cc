@@ -2,8 +2,6 @@
 
 #include <iterator>
 
-#include "services/index/definitions.h"
-
 namespace fulmar::broker {
 namespace {
 
@@ -41,35 +39,42 @@ absl::btree_set<uint64_t> ChannelMembers::ChangedLately(uint64_t client) const {
   return channels;
 }
 
-bool ChannelMembers::AddLoss(uint64_t client, uint64_t channel, std::string_view name) {
-  Losses& losses = members_[client].losses;
-  if (losses.size() >= index::kMaxChannelsOfClient || !losses.try_emplace(channel, name).second) return false;
-  ++losses_;
-  return true;
+void ChannelMembers::Reserve(uint64_t client, uint64_t channel, std::string_view name) {
+  if (reservations_.try_emplace(channel, Reservation{client, std::string(name)}).second)
+    members_[client].reserved.insert(channel);
 }
 
-std::string ChannelMembers::ForgetLoss(uint64_t client, uint64_t channel) {
-  --losses_;
-  return std::move(members_.at(client).losses.extract(channel).mapped());
+ChannelMembers::Reservation ChannelMembers::EndReservation(uint64_t channel) {
+  Reservation ended = std::move(reservations_.extract(channel).mapped());
+  members_.at(ended.client).reserved.erase(channel);
+  return ended;
 }
 
-void ChannelMembers::Inherit(uint64_t client, int64_t until_ms) {
-  Member& member = members_[client];
-  member.awaited_until_ms = until_ms;
-  member.is_inherited = true;
+const ChannelMembers::Reservation* ChannelMembers::ReservationOf(uint64_t channel) const {
+  const auto found = reservations_.find(channel);
+  return found == reservations_.end() ? nullptr : &found->second;
 }
 
-std::vector<uint64_t> ChannelMembers::Sweep(int64_t now_ms, absl::FunctionRef<bool(uint64_t client)> is_here) {
+std::vector<uint64_t> ChannelMembers::ReservedFor(uint64_t client) const {
+  const Member& member = Of(client);
+  return {member.reserved.begin(), member.reserved.end()};
+}
+
+std::vector<uint64_t> ChannelMembers::Sweep(int64_t now_ms, int64_t reserves_ms,
+                                            absl::FunctionRef<bool(uint64_t client)> is_here) {
   std::vector<uint64_t> gone;
   for (auto it = members_.begin(); it != members_.end();) {
     auto& [client, member] = *it;
     std::erase_if(member.changes, [now_ms](const auto& change) { return now_ms - change.first > kListsCrossWithinMs; });
     member.changes.shrink_to_fit();
-    const bool has_rows = !member.channels.empty() || !member.losses.empty();
+    const bool has_rows = !member.channels.empty() || !member.reserved.empty();
     if (is_here(client)) {
       member.awaited_until_ms = INT64_MIN;
+      member.absent_since_ms.reset();
     } else if (now_ms >= member.awaited_until_ms && has_rows) {
-      gone.push_back(client);
+      member.changes.clear();  // The list with which it returns has crossed nothing.
+      if (!member.absent_since_ms) member.absent_since_ms = now_ms;
+      if (!member.channels.empty() || now_ms - *member.absent_since_ms >= reserves_ms) gone.push_back(client);
     }
     it = !has_rows && member.changes.empty() ? members_.erase(it) : std::next(it);
   }

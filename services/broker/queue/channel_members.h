@@ -30,22 +30,22 @@ class ChannelMembers {
   void NoteChange(uint64_t client, uint64_t channel, int64_t now_ms);
   absl::btree_set<uint64_t> ChangedLately(uint64_t client) const;
 
-  // The exclusive channels that were taken from the client, and that it may still believe to have.
-  using Losses = absl::btree_map<uint64_t, std::string>;
-  const Losses& LossesOf(uint64_t client) const { return Of(client).losses; }
-  // False: it was known, or the client has more losses than a complete list can name, and so sends none.
-  bool AddLoss(uint64_t client, uint64_t channel, std::string_view name);
-  // Returns the channel's name.
-  std::string ForgetLoss(uint64_t client, uint64_t channel);
-  size_t losses() const { return losses_; }
+  // An exclusive channel without subscribers can be *reserved* for its last owner. Nobody reads it meanwhile.
+  struct Reservation {
+    uint64_t client = 0;
+    std::string name;
+  };
+  void Reserve(uint64_t client, uint64_t channel, std::string_view name);
+  Reservation EndReservation(uint64_t channel);
+  // Null if there is none.
+  const Reservation* ReservationOf(uint64_t channel) const;
+  std::vector<uint64_t> ReservedFor(uint64_t client) const;
+  size_t reservations() const { return reservations_.size(); }
 
-  // A subscriber of an earlier leader has this long to call. Until its next complete list, its channels are only
-  // *inherited*: the log may have been restored.
-  void Inherit(uint64_t client, int64_t until_ms);
-  bool IsInherited(uint64_t client) const { return Of(client).is_inherited; }
-  void NoteList(uint64_t client) { members_[client].is_inherited = false; }
-  // Forgets old changes, and returns the subscribers that are gone.
-  std::vector<uint64_t> Sweep(int64_t now_ms, absl::FunctionRef<bool(uint64_t client)> is_here);
+  // A subscriber of an earlier leader has this long to call.
+  void Await(uint64_t client, int64_t until_ms) { members_[client].awaited_until_ms = until_ms; }
+  // Forgets old changes. Returns the absent clients that still subscribe, or whose reservations have run out.
+  std::vector<uint64_t> Sweep(int64_t now_ms, int64_t reserves_ms, absl::FunctionRef<bool(uint64_t client)> is_here);
 
   bool Has(uint64_t client, uint64_t channel) const { return subscribers_.contains({channel, client}); }
   std::optional<uint64_t> FirstSubscriberOf(uint64_t channel) const;
@@ -68,12 +68,11 @@ class ChannelMembers {
 
  private:
   struct Member {
-    absl::btree_set<uint64_t> channels, offers;
+    absl::btree_set<uint64_t> channels, offers, reserved;
     uint64_t last_offer = 0;
     std::vector<std::pair<int64_t, uint64_t>> changes;  // time and channel
     int64_t awaited_until_ms = INT64_MIN;
-    bool is_inherited = false;
-    Losses losses;
+    std::optional<int64_t> absent_since_ms;
   };
   // Returns an empty one for a client without subscriptions.
   const Member& Of(uint64_t client) const;
@@ -81,7 +80,7 @@ class ChannelMembers {
   std::map<uint64_t, Member> members_;
   absl::btree_set<std::pair<uint64_t, uint64_t>> subscribers_;  // channel and client
   absl::btree_set<uint64_t> woken_;
-  size_t losses_ = 0;
+  absl::btree_map<uint64_t, Reservation> reservations_;
 };
 
 }  // namespace fulmar::broker

@@ -35,8 +35,8 @@ struct ChannelKey {
 std::string EncodeChannelKey(const ChannelKey& key);
 std::optional<ChannelKey> DecodeChannelKey(std::string_view bytes);
 std::string PrefixOfSubscribers(uint32_t topic_id, uint64_t group_id);
-// The values of a subscriber's row. With the second, another member has taken the channel from it.
-inline constexpr char kSubscriberValue[] = "\1", kLoserValue[] = "\2";
+// The values of a subscriber's row. With the second, an exclusive channel is only reserved for it.
+inline constexpr char kSubscriberValue[] = "\1", kReservedValue[] = "\2";
 
 // How far a group is in one channel.
 struct ChannelPosition {

@@ -2,6 +2,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <map>
+#include <random>
 #include <set>
 #include <string>
 #include <vector>
@@ -342,25 +345,74 @@ TEST_F(ChannelsTest, ALoserThatGoesOnNamingItsChannelDoesNotGetItBackWhenTheWinn
   EXPECT_EQ(Rows("zs"), 1U);
 }
 
-// As after a restore, the log knows only the owners from before "z".
-TEST_F(ChannelsTest, AnOwnerThatOnlyTheLogKnowsEvictsNobody) {
+// Clients here never hear of a loss, as those for Node.js and Python.
+TEST_F(ChannelsTest, WhateverOutagesComeBetweenAChannelGoesOnlyToTheClientThatAddedItLast) {
+  group().channels = ChannelMode::kExclusive;
+  Begin();
+  std::mt19937_64 random(sim::TestSeed());
+  Names clients = {"x", "y", "z"};
+  std::map<std::string, std::set<std::string>> believed;
+  std::map<std::string, std::string> owners;
+  for (int round = 0; round < 60; ++round) {
+    std::ranges::shuffle(clients, random);
+    const std::string channel = absl::StrCat("c", random() % 3), client = clients[0];
+    if (random() % 3 != 0) {
+      Ok(Add(client, {channel}));
+      believed[client].insert(channel);
+      owners[channel] = client;
+    } else {
+      Ok(Sync(client, Action::kRemove, {channel}));
+      believed[client].erase(channel);
+      if (owners[channel] == client) owners[channel].clear();
+    }
+    alive = {clients[random() % 3]};
+    if (random() % 4 == 0) Crash();
+    Pass(absl::Seconds(random() % 2 == 0 ? 30 : 200));
+    if (random() % 2 == 0) continue;
+
+    std::ranges::shuffle(clients, random);
+    for (const std::string& one : clients)
+      Ok(Sync(one, Action::kReplace, {believed[one].begin(), believed[one].end()}));
+    Say({"c0-m", "c1-m", "c2-m"});
+    std::map<std::string, std::string> readers;
+    for (const std::string& one : clients)
+      for (const std::string& body : Read(one)) readers[body.substr(0, 2)] = one;
+    for (const char* name : {"c0", "c1", "c2"}) ASSERT_EQ(readers[name], owners[name]) << name << " in round " << round;
+  }
+}
+
+TEST_F(ChannelsTest, AnAbsentOwnersChannelIsNoLagAndIsReservedForADay) {
   group().channels = ChannelMode::kExclusive;
   Begin();
   Ok(Add("x", {"a"}));
   Ok(Add("y", {"b"}));
-  alive = {"y", "z"};
+  Say({"a-1", "b-1"});
+  alive = {};
+  Pass(absl::Hours(23));
+  EXPECT_EQ(Balance().waiting, 0);
+
+  Ok(Sync("x", Action::kReplace, {"a"}));
+  EXPECT_THAT(Read("x"), ElementsAre("a-1"));
+  Pass(absl::Hours(2));
+  Ok(Sync("y", Action::kReplace, {"b"}));
+  EXPECT_THAT(told, ElementsAre("y lost b"));
+  shard->ClientTerminated({.client_id = "x"}, "g");
+  Pass(absl::Seconds(1));
+  EXPECT_EQ(Rows("zs"), 0U);
+}
+
+TEST_F(ChannelsTest, AnOldListThatReachesTheNextLeaderDoesNotCostAnExclusiveChannel) {
+  group().channels = ChannelMode::kExclusive;
+  Begin();
+  Ok(Add("x", {"a", "b"}));
   Crash();
   Say({"a-1", "b-1"});
 
-  Ok(Sync("z", Action::kReplace, {"a", "b"}));
-  EXPECT_THAT(Read("z"), ElementsAre("a-1"));
-  Ok(Sync("y", Action::kReplace, {}));
-  Ok(Sync("z", Action::kReplace, {"a", "b"}));
-  EXPECT_THAT(Read("z"), ElementsAre("b-1"));
-  EXPECT_THAT(told, IsEmpty());
+  Ok(Sync("x", Action::kReplace, {}));
+  Ok(Sync("x", Action::kReplace, {"a"}));
 
-  Ok(Sync("late", Action::kReplace, {"b"}));
-  EXPECT_THAT(told, ElementsAre("late lost b"));
+  EXPECT_THAT(Read("x"), ElementsAre("a-1"));
+  EXPECT_EQ(Rows("zs"), 1U);
 }
 
 TEST_F(ChannelsTest, TwoNamesWithOneHashAreNeverMixed) {
