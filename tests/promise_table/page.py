@@ -16,7 +16,7 @@ What each kind of message, [setting](settings.md) and command means for each kin
 itself cannot keep it. **refused**: the command fails and says why. Numbers refer to the [notes](#notes).
 
 This page is made from [tests](../tests/promise_table/README.md), which try the cells at the level of the protocols and with real clients.
-[Known limits](limits.md#order-and-repeats) lists the events after which an order can still break, such as the crash of a leader.
+[Known limits](limits.md#order-and-repeats) lists the events after which an order can still break.
 """
 
 

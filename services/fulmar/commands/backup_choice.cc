@@ -142,7 +142,8 @@ std::string TextOf(const std::vector<LogBackup>& backups) {
 
 std::string CostOfRestoring(const DataPart& part, const backup::LogCopy& copy) {
   if (IsShard(part))
-    return absl::StrCat("Restoring it loses the messages that this shard got after ", TextOf(copy.time), ".");
+    return absl::StrCat("Restoring it loses the messages that this shard got after ", TextOf(copy.time),
+                        ". In channels, it also repeats what was consumed since.");
   return absl::StrCat("Restoring it with the shards repeats the messages that were consumed after ", TextOf(copy.time),
                       ", and can undo later changes of topics and groups.");
 }
