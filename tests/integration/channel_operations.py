@@ -326,6 +326,11 @@ def _(context):
     server.ctl("group", "undelete", "g", "--as", "again")
 
     check_positions(server, "back", "again")
+    for kind, name in (("group", "again"), ("topic", "back")):
+        server.ctl(kind, "delete", name, "--force")
+        server.ctl(kind, "create", name)
+        said = server.run_ctl(kind, "undelete", name, "--replace").stderr
+        check("restart their consumers" in said, said)
 
 
 @case("channel operations: a backup and a rebuilt index have the channels and the positions", gate=True)

@@ -96,6 +96,19 @@ Request OfDeleted(const DeleteArguments& arguments) {
   return request;
 }
 
+bool MayHaveChannelOwners(Session& session, const std::string& name, bool is_group) {
+  if (is_group) {
+    admin::v1::DescribeGroupRequest request;
+    request.set_name(name);
+    const auto answer = CallAdmin(session, &AdminService::Stub::DescribeGroup, request);
+    return !answer.ok() || answer->group().channels() == admin::v1::CHANNEL_MODE_EXCLUSIVE;
+  }
+  admin::v1::DescribeTopicRequest request;
+  request.set_name(name);
+  const auto answer = CallAdmin(session, &AdminService::Stub::DescribeTopic, request);
+  return !answer.ok() || answer->topic().type() == admin::v1::TOPIC_TYPE_LITE;
+}
+
 absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool json) {
   auto request = OfDeleted<admin::v1::UndeleteRequest>(arguments);
   request.set_new_name(arguments.as);
@@ -116,6 +129,8 @@ absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool j
     std::cerr << "warning: there is no order between the messages of the two topics, and clients that keep their own "
                  "offsets (BROADCASTING) may skip some\n";
   }
+  if (arguments.replace && MayHaveChannelOwners(session, name, arguments.is_group()))
+    std::cerr << "warning: exclusive channels have their owners from before the deletion; restart their consumers\n";
   for (const admin::v1::Deleted& one : AllDeleted(session, arguments).value_or(std::vector<admin::v1::Deleted>())) {
     if (one.name() != name || one.has_kept_until()) continue;
     std::cerr << "warning: the other " << arguments.kind

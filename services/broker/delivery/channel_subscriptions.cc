@@ -119,8 +119,7 @@ absl::StatusOr<Subscription*> ChannelSubscriptions::PlaceOf(const SubscribeChann
   rules_.clients.JoinGroup(rules_.clients.Touch(command.client, context_.NowMs()), command.group);
   if (index::SelectsChannels(group->definition, topic->definition))
     return rules_.consumers.Enter(*group, *topic, command.client);
-  if (command.action == ChannelAction::kReplace || command.action == ChannelAction::kRemoveAll)
-    return static_cast<Subscription*>(nullptr);
+  if (command.action != ChannelAction::kAdd) return static_cast<Subscription*>(nullptr);
   return errors::IllegalConsumerGroup(absl::StrCat(
       "group '", command.group,
       "' gets all channels, so its members cannot choose; use a group with `--channels shared` or `exclusive`"));
