@@ -46,7 +46,7 @@ def kafka() -> str:
 
 @functools.cache
 def rocketmq() -> str:
-    return class_path("peer", "ClassicTurns", "NoReplication")
+    return class_path("peer", "ClassicTurns", "LoopbackReplication")
 
 
 def go(folder: pathlib.Path) -> list[str]:

@@ -29,7 +29,7 @@ class LiteRocketMq(RocketMq):
     def __init__(self, site: Site) -> None:
         self.site, self.timers, self.home = site, False, site.folder / "rocketmq"
         self.names, self.broker, self.endpoint = (free_address() for _ in range(3))
-        site.write("rocketmq/META-INF/service/org.apache.rocketmq.store.ha.HAService", "NoReplication")
+        site.write("rocketmq/META-INF/service/org.apache.rocketmq.store.ha.HAService", "LoopbackReplication")
         self._start(site, "namesrv.NamesrvStartup", "128m", {"listenPort": port_of(self.names)})
         broker = self._start(site, "broker.BrokerStartup", "2g", self._settings())
         self._admin("updateTopic", "-t", NAME, "-r", 4, "-w", 4, "-a", "+message.type=LITE")
@@ -42,7 +42,7 @@ class LiteRocketMq(RocketMq):
         return super()._settings() | lite
 
     def _command(self, main: str, heap: str) -> list[str]:
-        jvm = java(self.site, f"{self.home}:{install.class_path('lite-peer', 'NoReplication')}", heap)
+        jvm = java(self.site, f"{self.home}:{install.class_path('lite-peer', 'LoopbackReplication')}", heap)
         return ["env", f"ROCKETMQ_HOME={self.home}", *jvm, f"org.apache.rocketmq.{main}"]
 
     def _start(self, site: Site, main: str, heap: str, settings: dict[str, object]) -> Process:

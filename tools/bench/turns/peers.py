@@ -88,8 +88,8 @@ class Client:
         raise Failure(f"{self.process.name} gave no answer; see {self.process.log}")
 
 
-def classic_client(site: Site) -> Client:
-    return Client(site, "classic-client", *java(site, install.rocketmq(), "1g"), "ClassicTurns")
+def classic_client(site: Site, name: str = "classic-client") -> Client:
+    return Client(site, name, *java(site, install.rocketmq(), "1g"), "ClassicTurns")
 
 
 class RowTopic:
@@ -172,19 +172,22 @@ class Kafka:
 
 
 class RocketMq:
-    """A synced broker and its name server. The classic client sends batches, and needs no proxy."""
+    """A synced broker, its copies and its name server. The classic client sends batches, and needs no proxy."""
 
-    def __init__(self, site: Site, timers: bool = False) -> None:
+    def __init__(self, site: Site, nodes: int, timers: bool = False) -> None:
         self.timers = timers
-        self.names, self.broker, self.home = free_address(), free_address(), site.folder / "rocketmq"
-        site.write("rocketmq/META-INF/service/org.apache.rocketmq.store.ha.HAService", "NoReplication")
+        self.names, self.broker, self.home = free_address(), free_address(), site.folder / f"rocketmq{nodes}"
+        site.write(f"{self.home.name}/META-INF/service/org.apache.rocketmq.store.ha.HAService", "LoopbackReplication")
         self._start(site, "namesrv.NamesrvStartup", "128m", {"listenPort": port_of(self.names)})
-        self.server = self._start(site, "broker.BrokerStartup", "2g", self._settings())
-        self.client = classic_client(site)
+        roles = self._roles(nodes) if nodes > 1 else [{}]
+        self.servers = [self._start(site, "broker.BrokerStartup", "2g", self._settings() | role) for role in roles]
+        log = site.folder / "logs/rocketmqlogs/store.log"
+        self.servers[0].wait_until(lambda: log.read_text().count("receive new connection") >= nodes - 1, "get slaves")
+        self.client = classic_client(site, f"{self.home.name}-client")
         self.version = f"RocketMQ {install.jar_version('peer', 'rocketmq-broker')}"
 
     def _start(self, site: Site, main: str, heap: str, settings: dict[str, object]) -> Process:
-        name = f"rocketmq-{main.split('.')[0]}"
+        name = f"{self.home.name}-{main.split('.')[0]}{settings.get('brokerId', '')}"
         process = site.start(
             name,
             *java(site, f"{self.home}:{install.rocketmq()}", heap),
@@ -223,22 +226,43 @@ class RocketMq:
             "cleanFileForciblyEnable": "false",
         }
 
+    def _roles(self, nodes: int) -> list[dict[str, object]]:
+        """What the master and each slave add to the settings. The master answers when a majority has the message."""
+        shared: dict[str, object] = {
+            "totalReplicas": nodes,
+            "inSyncReplicas": nodes // 2 + 1,
+            "slaveTimeout": 20_000,
+            "haTransferBatchSize": 1 << 20,  # the default is smaller than a batch
+        }
+        roles = [shared | {"brokerRole": "SYNC_MASTER", "haListenPort": port_of(free_address())}]
+        for node in range(1, nodes):
+            slave = {
+                "brokerRole": "SLAVE",
+                "brokerId": node,
+                "listenPort": port_of(free_address()),
+                "haListenPort": port_of(free_address()),
+                "storePathRootDir": self.home / f"store{node}",
+            }
+            roles.append(shared | slave)
+        return roles
+
     def __call__(self, load: Load) -> Figures:
         ended = threading.Event()
         threading.Thread(target=self._age_files, args=[ended], daemon=True).start()
         try:
-            figures = self.client.turn([self.server], load, endpoint=self.names, create_at=self.broker)
+            figures = self.client.turn(self.servers, load, endpoint=self.names, create_at=self.broker)
         finally:
             ended.set()
-        settle([self.server, self.client.process])
+        settle([*self.servers, self.client.process])
         return figures | {"deleting": not (self.home / f"store/commitlog/{0:020}").exists()}
 
     def _age_files(self, ended: threading.Event) -> None:
         """RocketMQ deletes only by age, in hours. The last file is the next one, which is still empty."""
         while not ended.wait(0.5):
-            for old in sorted(self.home.glob("store/commitlog/*"))[: -RETENTION_BYTES // ROCKETMQ_FILE_BYTES - 1]:
-                with contextlib.suppress(FileNotFoundError):
-                    os.utime(old, (1, 1))
+            for log in self.home.glob("store*/commitlog"):
+                for old in sorted(log.iterdir())[: -RETENTION_BYTES // ROCKETMQ_FILE_BYTES - 1]:
+                    with contextlib.suppress(FileNotFoundError):
+                        os.utime(old, (1, 1))
 
 
 class Nats:

@@ -80,7 +80,8 @@ def warm_up(name: str, system: System, load: Load, limit_seconds: float) -> None
     seconds = 1.0
     while limit_seconds > 0:
         figures = take_turn(f"{name}, warm-up", system, dataclasses.replace(load, seconds=seconds))
-        if figures.get("compiling", 0) <= WARM and figures.get("deleting", 1):
+        # At 1,000 messages a second, a log would need nine minutes to fill.
+        if figures.get("compiling", 0) <= WARM and (load.rate or figures.get("deleting", 1)):
             return
         limit_seconds -= seconds
         seconds = min(5, max(limit_seconds, 1))
