@@ -11,6 +11,7 @@
 
 #include "services/common/base/status.h"
 #include "services/common/threads/run_and_wait.h"
+#include "services/common/threads/step_clock.h"
 #include "services/common/threads/steps.h"
 
 // Why no task is forgotten. The thread goes round: look at posted_ and help (RunWaiting), wait, run what is ready. idle_ is set under the lock
@@ -43,6 +44,8 @@ constexpr int kMostEnds = 4;
 int64_t SteadyNanos() {
   return std::chrono::duration_cast<std::chrono::nanoseconds>(std::chrono::steady_clock::now().time_since_epoch()).count();
 }
+
+int64_t StepNanos() { return std::chrono::nanoseconds(StepClockNow().time_since_epoch()).count(); }
 
 int64_t CpuNanos() {
   timespec time{};
@@ -294,7 +297,7 @@ bool EventLoop::RunPosted() {
 }
 
 void EventLoop::Measure() {
-  const int64_t now = SteadyNanos();
+  const int64_t now = StepNanos();
   if (!spare_time_.IsDue(now)) return;
   spare_time_.Update(now, CpuNanos());
   has_time_ = spare_time_.has_time();
@@ -302,7 +305,7 @@ void EventLoop::Measure() {
 
 void EventLoop::RunDueTimers() {
   // Only those due at the beginning: a timer that sets itself anew for now must not keep the sockets waiting.
-  const int64_t now = SteadyNanos();
+  const int64_t now = StepNanos();
   while (!timers_.empty() && timers_.begin()->first.first <= now) {
     auto timer = timers_.extract(timers_.begin());
     timer_times_.erase(timer.key().second);
@@ -314,7 +317,7 @@ void EventLoop::RunDueTimers() {
 
 int EventLoop::TimeoutMs() const {
   if (timers_.empty()) return -1;
-  const int64_t nanos = timers_.begin()->first.first - SteadyNanos();
+  const int64_t nanos = timers_.begin()->first.first - StepNanos();
   return static_cast<int>(std::clamp<int64_t>((nanos + 999'999) / 1'000'000, 0, 3'600'000));
 }
 

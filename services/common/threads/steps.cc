@@ -5,6 +5,8 @@
 #include <ctime>
 #include <utility>
 
+#include "services/common/threads/step_clock.h"
+
 namespace fulmar::common {
 namespace {
 
@@ -43,6 +45,10 @@ void BeginStep(int64_t most_worked = kLongStepNanos) {
 }  // namespace
 
 void SetLongStepHandler(void (*handler)(const LongStep&)) { long_step_handler = handler; }
+
+std::chrono::steady_clock::time_point StepClockNow() {
+  return std::chrono::steady_clock::time_point(std::chrono::nanoseconds(step_times.begin));
+}
 
 void BeginSteps() {
   step_times.backlog = step_times.longest = 0;

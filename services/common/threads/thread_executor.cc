@@ -6,6 +6,7 @@
 #include <chrono>
 
 #include "services/common/base/status.h"
+#include "services/common/threads/step_clock.h"
 #include "services/common/threads/steps.h"
 
 // Why no wake-up is lost, and nothing runs twice at a time.
@@ -123,7 +124,7 @@ bool ThreadExecutor::Help() {
   std::unique_lock lock(mutex_);
   if (running_ || stopping_) return false;
   if (posted_.empty() && timers_.empty()) return false;
-  const SteadyTime begin = std::chrono::steady_clock::now();
+  const SteadyTime begin = StepClockNow();
   const auto has_work = [this](SteadyTime now) { return !posted_.empty() || (!timers_.empty() && timers_.begin()->first.first <= now); };
   if (!has_work(begin)) return false;
 
@@ -132,7 +133,7 @@ bool ThreadExecutor::Help() {
   SteadyTime now = begin;
   do {
     RunTurn(lock);
-    now = std::chrono::steady_clock::now();
+    now = StepClockNow();
   } while (has_work(now) && !stopping_ && now - begin < kLongestHelp);
   running_ = false;
   if (stopping_ || !posted_.empty() || (!timers_.empty() && timers_.begin()->first.first < sleeping_until_)) WakeLocked(lock);
@@ -175,7 +176,7 @@ void ThreadExecutor::RunTurn(std::unique_lock<std::mutex>& lock) {
 void ThreadExecutor::RunDueTimers(std::unique_lock<std::mutex>& lock) {
   if (timers_.empty()) return;
   // Fixed before the first one runs: timers that set themselves anew with no delay do not starve the posted tasks.
-  const SteadyTime now = std::chrono::steady_clock::now();
+  const SteadyTime now = StepClockNow();
   const TimerId newest = last_timer_;
   while (!stopping_ && !timers_.empty()) {
     const auto first = timers_.begin();
