@@ -532,6 +532,21 @@ TEST_F(LogGroupTest, LeadershipIsHandedOverWithoutAnElectionTimeout) {
   ExpectAllHaveAll();
 }
 
+TEST_F(LogGroupTest, ASuccessorThatMissesTheHandOverIsToldAgain) {
+  StartAll();
+  LogNode* const old = AwaitLeader();
+  ASSERT_NE(old, nullptr);
+  scheduler.RunFor(absl::Seconds(1));
+  const uint64_t next = IdOf(old) % 3 + 1;
+
+  CutOff(next);
+  ASSERT_TRUE(old->OnShard([&] { return old->log().TransferLeader(next); }).ok());
+  scheduler.RunFor(absl::Milliseconds(50));
+  network.Heal();
+
+  EXPECT_TRUE(scheduler.RunUntil([&] { return Node(next).HoldsLease(); }, absl::Milliseconds(500)));
+}
+
 TEST_F(LogGroupTest, ALeaderThatStopsHandsOverFirst) {
   StartAll();
   LogNode* const old = AwaitLeader();

@@ -249,11 +249,23 @@ impl Engine {
             self.draw_timeout();
         }
         self.node.tick();
+        self.remind_successor();
         if self.told_to_take_over && self.leads() && self.node.raft.lead_transferee.is_none() {
             let term = self.node.raft.term;
             self.node.raft.become_follower(term, raft::INVALID_ID);
         }
         self.note_change();
+    }
+
+    // raft-rs tells it only once to take over. That message may be lost, and a node ignores it until it has applied every
+    // change of members, such as the one that has just given it a vote.
+    fn remind_successor(&mut self) {
+        if let Some(successor) = self.node.raft.lead_transferee {
+            let raft = &mut self.node.raft;
+            if raft.prs().get(successor).map(|progress| progress.matched) == Some(raft.raft_log.last_index()) {
+                raft.send_timeout_now(successor);
+            }
+        }
     }
 
     // The votes count when all are there.
