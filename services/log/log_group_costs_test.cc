@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
+#include <set>
 
 #include "absl/strings/str_cat.h"
 #include "services/common/sim/test_seed.h"
@@ -41,6 +42,28 @@ TEST_F(LogGroupCostsTest, ARecordNeedsTwoPacketsForEachFollowerAndOneRequestToEa
   EXPECT_EQ(network.sent - packets, 10u * 4);
   EXPECT_EQ(Syncs() - syncs, 10u * 3);
   EXPECT_EQ(AsyncWrites() - writes, 10 * 3) << "none of them wakes a writer";
+}
+
+TEST_F(LogGroupCostsTest, AFollowerAppliesSmallEntriesTogether) {
+  LogNode& follower = Node(IdOf(Leader()) % 3 + 1);
+  std::set<LogIndex> applied;
+
+  for (int i = 0; i < 20; ++i) {
+    AppendSingly(1);
+    applied.insert(follower.Stats().applied);
+  }
+
+  EXPECT_LE(applied.size(), 2u) << "before and after its own tick";
+}
+
+TEST_F(LogGroupCostsTest, AFollowerAppliesWhatHasGatheredWhenItsLeaderFallsSilent) {
+  LogNode& follower = Node(IdOf(Leader()) % 3 + 1);
+  AppendSingly(5);
+
+  CutOff(IdOf(Leader()));
+  scheduler.RunFor(options.tick_interval);
+
+  EXPECT_EQ(follower.Stats().applied, follower.Stats().committed);
 }
 
 TEST_F(LogGroupCostsTest, EveryReplicaHasAppliedAndNotedTheLastRecordAfter120Milliseconds) {

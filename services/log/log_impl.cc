@@ -169,6 +169,7 @@ void LogImpl::Pump() {
       ReplaceLog();
     } else {
       store_intake_.Tend({.leads = role_ == RaftRole::kLeader, .leader = leader_, .committed = committed_, .applied = LastApplied()});
+      AdvanceDue();
       ApplyCommitted();
       NoteCommit();
       ForgetOldEntries();
@@ -540,7 +541,8 @@ void LogImpl::Tick() {
     store_intake_.Tick();
   }
   if (!stopping_) segment_intake_.Tick(committed_);
-  if (core_->HasReady()) SchedulePump();
+  all_due_ = all_due_ || due_.index < tail_.front().index;
+  if (all_due_ || core_->HasReady()) SchedulePump();
 }
 
 // What raft-rs finds worth a warning; why a leader stepped down, for example.

@@ -101,6 +101,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void TakeReadies();
   void HandleReady(const RaftReady& ready);
   void StartNextJob();
+  void AdvanceDue();
   void ApplyCommitted();
 
   // --- Raft's output.
@@ -256,6 +257,8 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   LogIndex early_answered_;         // and up to here they are
 
   // Applying.
+  EntryMeta due_;                   // committed entries up to this one are applied and noted now; later ones gather
+  bool all_due_ = true;             // at the next turn of the pump
   LogCursor next_apply_;
   std::deque<Entry> read_ahead_;    // entries for Apply that are no longer in the cache
   bool reading_for_apply_ = false;

@@ -15,6 +15,8 @@ namespace {
 
 // The shard gets to do something else after so much work (format/apply_work.h). Each entry adds to that of its records.
 constexpr uint64_t kWorkPerTurn = kMaxWorkOfEntry / 4, kWorkOfEntry = 2;
+// A follower applies committed entries at once when they add up to more than this, which is about one turn's work.
+constexpr int64_t kMostGatheredBytes = 64 << 10;
 // Read from the files at once when the cache does not hold what is to be applied.
 constexpr int64_t kReadAheadBytes = 4 << 20;
 // Entries whose terms the Raft core keeps at least, for followers that lag a little.
@@ -26,11 +28,18 @@ constexpr absl::Duration kAfterUnavailable = absl::Seconds(1);
 
 // ---------------------------------------------------------------- applying
 
+// No client waits for a follower, and entries cost less together than one by one. So it lets them gather until the next heartbeat or tick.
+void LogImpl::AdvanceDue() {
+  const EntryMeta& last = tail_.front();
+  const bool are_many = last.begin.value + last.payload_bytes - due_.begin.value - due_.payload_bytes > kMostGatheredBytes;
+  if (std::exchange(all_due_, false) || role_ != RaftRole::kFollower || stopping_ || are_many) due_ = last;
+}
+
 void LogImpl::ApplyCommitted() {
   if (replaced_ready_ != 0) return;
   // Far segments are not read only to count their entries.
   if (next_apply_.next_index < replaced_at_.next_index && store_intake_.known_upto() >= replaced_at_.next_index) next_apply_ = replaced_at_;
-  const LogIndex upto = store_intake_.ApplicableUpto(committed_);
+  const LogIndex upto = store_intake_.ApplicableUpto(due_.index);
   for (uint64_t work = 0; LastApplied() < upto; work += kWorkOfEntry) {
     if (work >= kWorkPerTurn) {
       SchedulePump();

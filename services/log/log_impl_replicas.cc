@@ -153,6 +153,7 @@ void LogImpl::Step(ReplicaMessage message) {
   if (stepped.ok()) {
     if (message.disk.replica != 0 && role_ == RaftRole::kLeader) disks_.Hear(message.disk);
     formats_.Hear(message);
+    all_due_ = all_due_ || message.payloads.empty();
     heard_ = env_.clock.Steady();
     leader_applied_ = std::max(leader_applied_, message.log_begin_since);
     for (size_t i = 0; i < refs.size(); ++i)
@@ -169,7 +170,7 @@ void LogImpl::Step(ReplicaMessage message) {
 
 // Stop() waits for it as for the other tasks of the reader executor.
 void LogImpl::NoteCommit() {
-  if (has_peers_ && !stopping_ && fault_.ok() && commit_note_.Note(tail_.front())) ++reads_under_way_;
+  if (has_peers_ && !stopping_ && fault_.ok() && commit_note_.Note(due_)) ++reads_under_way_;
 }
 
 void LogImpl::OnCommitNoted() {
@@ -343,6 +344,7 @@ void LogImpl::OnReplaced(const BeginOffer& offer, absl::Status status) {
   last_term_ = replaced_at_.term;
   last_time_ms_ = std::max(last_time_ms_, replaced_at_.time_ms);
   store_intake_.Drop();  // ApplyFromBegin()
+  due_ = tail_.front();
   start_ = offer.start;
   unsynced_ = sync_due_ = false;
   unsynced_job_ = {};
