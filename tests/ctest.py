@@ -14,7 +14,7 @@ SANITIZER_OPTIONS = {
     "LSAN_OPTIONS": f"suppressions={ROOT}/tests/sanitizers/leaks_of_libraries.txt:print_suppressions=0",
     "UBSAN_OPTIONS": "print_stacktrace=1",
     # The libraries themselves are not instrumented: what they do with memory is not judged (cmake/tsan_absl.cc).
-    "TSAN_OPTIONS": "ignore_noninstrumented_modules=1:second_deadlock_stack=1",
+    "TSAN_OPTIONS": "ignore_noninstrumented_modules=1:second_deadlock_stack=1:halt_on_error=1",
 }
 
 

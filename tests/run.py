@@ -80,7 +80,7 @@ FULL = [
     Part("explore", "every seeded test with fresh seeds", [], LANGUAGES, {"release": [*INTEROP, "fulmar_unit_tests"]}, 2700, [CLIENTS]),
     Part("fuzz", "every fuzz target, briefly", ["fuzz"], [], {"dev": ["fulmar_fuzzers"]}, 600),
     Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["fuzz"], ["grpcurl", "postgresql", "s3", "issuers"],
-         {"release": INTEGRATION, "dev": ["fulmar_libraries", *INTEROP], "tsan": ["fulmar_core_tests"]}, 3600),
+         {"release": INTEGRATION, "dev": ["fulmar_libraries", *INTEROP], "tsan": ["fulmar_core_tests", "fulmar"]}, 3600),
 ]
 
 

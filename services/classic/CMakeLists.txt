@@ -26,6 +26,7 @@ fulmar_library(fulmar_classic
     base/calls.cc
     base/client_calls.cc
     base/clients.cc
+    base/contact.cc
     connection.cc
     base/consume_message.cc
     base/counted_refusal.cc

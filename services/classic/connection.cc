@@ -11,7 +11,6 @@
 #include <utility>
 #include <vector>
 
-#include "services/classic/server.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
@@ -92,12 +91,13 @@ class HeldRequest {
 
 }  // namespace
 
-Connection::Connection(Server& server, std::unique_ptr<common::Socket> socket)
+Connection::Connection(Server& server, Server::Part& part, std::unique_ptr<common::Socket> socket)
     : server_(server),
+      part_(part),
       socket_(std::move(socket)),
-      held_(std::make_shared<common::HeldBytes>(server.held_)),
+      held_(std::make_shared<common::HeldBytes>(part.held)),
       session_(std::make_shared<Session>(EndOf(socket_->fd(), getpeername), ToldEndOf(socket_->fd(), server.vip_ports_),
-                                         server.loop_, [this](const Frame& frame) { Write(frame); })) {
+                                         part.loop, [this](const Frame& frame) { Write(frame); })) {
   if (socket_->is_tls()) session_->SetTls();
   session_->DisconnectBy([this] { Close(); });
   held_->Add(kIdleBytes);
@@ -107,7 +107,7 @@ Connection::Connection(Server& server, std::unique_ptr<common::Socket> socket)
 void Connection::Begin() {
   events_ = EPOLLIN;
   ResetAtEnd(socket_->fd(), true);
-  if (!server_.loop_.Watch(socket_->fd(), events_, *this)) return Close();
+  if (!part_.loop.Watch(socket_->fd(), events_, *this)) return Close();
   Read();
 }
 
@@ -119,7 +119,7 @@ void Connection::OnReady(uint32_t events) {
 
 void Connection::Read() {
   for (int i = 0; i < kReadsInARow && !closed_; ++i) {
-    char* const buffer = server_.buffer_.get();
+    char* const buffer = part_.buffer.get();
     const size_t wanted = read_size_.next();
     const ssize_t size = socket_->Read(buffer, wanted);
     if (size < 0) return Close();
@@ -139,7 +139,7 @@ void Connection::Receive(std::string_view bytes) {
   if (closed_) return;
   read_size_.Adapt(received);
   held_->Add(in_.capacity() - before);  // wraps round where it is less
-  server_.CheckHeld();
+  server_.CheckHeld(part_);
 }
 
 absl::Status Connection::TakePart(std::string_view& bytes) {
@@ -175,14 +175,14 @@ absl::Status Connection::TakeFrame() {
 void Connection::Serve(Frame request, size_t bytes) {
   session_->TakeForm(request);
   auto held = std::make_shared<HeldRequest>(held_, bytes);
-  if (request.is_one_way) server_.requests_->CameOneWay(request.code);
+  if (request.is_one_way) part_.requests->CameOneWay(request.code);
   // The answer may come later than the server's end.
-  auto answer = [session = session_, held = std::move(held), requests = server_.requests_, code = request.code,
-                 &clock = server_.calls_.clock(), came = server_.calls_.clock().Steady()](Frame frame) {
+  auto answer = [session = session_, held = std::move(held), requests = part_.requests, code = request.code,
+                 &clock = part_.calls.clock(), came = part_.calls.clock().Steady()](Frame frame) {
     requests->Answered(code, frame.code, clock.Steady() - came);
     session->Answer(std::move(frame));
   };
-  server_.calls_.Serve(session_, std::move(request), std::move(answer));
+  part_.calls.Serve(session_, std::move(request), std::move(answer));
   if (!closed_) CountKept();
 }
 
@@ -202,13 +202,13 @@ void Connection::Write(const Frame& frame) {
     out_.Copy(bytes.body.view());
   else
     out_.Add(std::move(bytes.body));
-  server_.CheckHeld();
+  server_.CheckHeld(part_);
   FlushLater();
 }
 
 void Connection::FlushLater() {
   if (closed_ || std::exchange(flush_later_, true)) return;
-  server_.loop_.AtEndOfRound([this] { Flush(); });
+  part_.loop.AtEndOfRound([this] { Flush(); });
 }
 
 void Connection::Flush() {
@@ -224,7 +224,7 @@ void Connection::Flush() {
 void Connection::WatchAsNeeded() {
   const bool reads = held_->bytes() <= kMostHeld, writes = !out_.empty() || socket_->HasUnsent() || (unread_ && reads);
   const uint32_t events = (reads ? uint32_t{EPOLLIN} : 0) | (writes ? uint32_t{EPOLLOUT} : 0);
-  if (events != events_) server_.loop_.Change(socket_->fd(), events_ = events, *this);
+  if (events != events_) part_.loop.Change(socket_->fd(), events_ = events, *this);
 }
 
 void Connection::OnTick() {
@@ -244,7 +244,7 @@ void Connection::EndWhenEmpty() {
 void Connection::Cut(const absl::Status& why) {
   if (closed_) return;
   FULMAR_LOG_EVERY(kLogPeriod, kWarn, "classic_connection_closed", {{"peer", session_->peer().ToText()}, {"why", why}});
-  server_.calls_.CountCut(*session_, why);
+  part_.calls.CountCut(*session_, why);
   Close();
 }
 
@@ -256,7 +256,7 @@ void Connection::Close() {
   // A reset would drop the last answers. A client that is so far behind gets one with its next request.
   if (SystemHoldsAnswers(socket_->fd())) ResetAtEnd(socket_->fd(), false);
   socket_->Close();
-  server_.Remove(*this);
+  server_.Remove(part_, *this);
 }
 
 }  // namespace fulmar::classic

@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "services/classic/base/session.h"
+#include "services/classic/server.h"
 #include "services/classic/wire/frame.h"
 #include "services/common/http2/held_bytes.h"
 #include "services/common/http2/out_queue.h"
@@ -17,8 +18,6 @@
 #include "services/common/threads/event_loop.h"
 
 namespace fulmar::classic {
-
-class Server;
 
 // Cuts what comes from a client into frames, and sends what is for it. What there is to send is gathered within a round
 // of the loop.
@@ -32,7 +31,7 @@ class Connection final : public common::Watcher {
   static constexpr size_t kIdleBytes = 4 * 1024;
   static constexpr size_t kMostHeld = 32 << 20;
 
-  Connection(Server& server, std::unique_ptr<common::Socket> socket);
+  Connection(Server& server, Server::Part& part, std::unique_ptr<common::Socket> socket);
 
   void Begin();
   void OnReady(uint32_t events) override;
@@ -44,7 +43,7 @@ class Connection final : public common::Watcher {
   // The same, although the client waits for an answer, so it counts as a refusal. `why` is an error of base/errors.h.
   void Cut(const absl::Status& why);
 
-  size_t held_bytes() const { return held_->bytes(); }
+  size_t held_bytes() const { return held_->bytes(); }  // any thread may ask
   Session& session() { return *session_; }
 
  private:
@@ -61,6 +60,7 @@ class Connection final : public common::Watcher {
   void WatchAsNeeded();
 
   Server& server_;
+  Server::Part& part_;
   const std::unique_ptr<common::Socket> socket_;
   std::shared_ptr<common::HeldBytes> held_;  // also of requests that are answered after the end
   std::shared_ptr<Session> session_;

@@ -8,27 +8,21 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <vector>
 
-#include "services/broker/testing/fake_shard_testing.h"
 #include "services/classic/wire/big_endian.h"
 #include "services/common/system/fd.h"
 #include "services/common/system/system_clock.h"
-#include "services/common/system/system_random.h"
+#include "services/common/threads/event_loops.h"
 
 namespace fulmar::classic {
 namespace {
 
 constexpr int kEcho = 30;  // kGetMaxOffset
 constexpr int kGenerousMs = 30'000;
-
-struct AnyRoutes final : registry::RouteSource {
-  void QueryRoute(registry::RouteQuery, absl::AnyInvocable<void(absl::StatusOr<registry::Route>) &&>) override {}
-  void QueryAssignment(registry::AssignmentQuery,
-                       absl::AnyInvocable<void(absl::StatusOr<registry::Assignment>) &&>) override {}
-};
 
 // The client's end.
 class Client {
@@ -70,21 +64,33 @@ class Client {
 
 class ServerTest : public testing::Test {
  protected:
+  struct OfLoop {
+    CallTable calls;
+    common::Http2Server grpc;
+    std::vector<Reply> parked;
+  };
+
   explicit ServerTest(size_t max_held = SIZE_MAX)
-      : grpc_(loop_, {.accept = [] { return nullptr; }, .max_held_bytes = max_held}) {
-    calls_.Add(kGetMaxOffset, [](const Call& call, Reply reply) {
-      Answer answer;
-      answer.body = std::string(call.request.body.view());
-      std::move(reply)(std::move(answer));
-    });
-    // Never answered.
-    calls_.Add(kPullMessage, [this](const Call&, Reply reply) { parked_.push_back(std::move(reply)); });
-    loop_.Start();
+      : parts_(loops_, [&](common::EventLoop& loop) {
+          return OfLoop{.calls = {loop, clock_, nullptr},
+                        .grpc = {loop, {.accept = [] { return nullptr; }, .max_held_bytes = max_held}},
+                        .parked = {}};
+        }) {
+    for (size_t i = 0; i < loops_.size(); ++i) {
+      OfLoop& part = parts_.of(loops_[i]);
+      part.calls.Add(kGetMaxOffset, [this](const Call& call, Reply reply) {
+        std::move(reply)(
+            {.remark = std::to_string(loops_.number_here()), .body = std::string(call.request.body.view())});
+      });
+      // Never answered.
+      part.calls.Add(kPullMessage, [&part](const Call&, Reply reply) { part.parked.push_back(std::move(reply)); });
+      server_.ServeOn(loops_[i], part.calls, part.grpc);
+      loops_[i].Start();
+    }
   }
   ~ServerTest() override {
     server_.Stop(absl::ZeroDuration());
-    grpc_.Stop(absl::ZeroDuration());
-    loop_.Stop();
+    for (size_t i = 0; i < loops_.size(); ++i) loops_[i].Stop();
   }
 
   std::unique_ptr<Client> Connect() {
@@ -99,17 +105,25 @@ class ServerTest : public testing::Test {
     return EncodeFrame({.code = code, .opaque = opaque, .body = common::SharedBytes(std::move(body))}).Flat();
   }
 
-  common::EventLoop loop_{"data-plane"};
+  common::EventLoops loops_{"data-plane", 4};
   common::SystemClock clock_;
-  common::SystemRandom random_;
   common::Metrics metrics_;
-  broker::FakeShard shard_{loop_};
-  AnyRoutes routes_;
-  Calls calls_{{.shard = shard_, .routes = routes_, .loop = loop_, .clock = clock_, .random = random_}};
-  common::Http2Server grpc_;
-  Server server_{loop_, calls_, grpc_, metrics_};
-  std::vector<Reply> parked_;
+  common::PerLoop<OfLoop> parts_;
+  Server server_{metrics_};
 };
+
+TEST_F(ServerTest, EachLoopGetsWorkEvenIfEveryOtherConnectionIsIdle) {
+  std::vector<std::unique_ptr<Client>> clients;
+  std::set<std::string> busy_loops;
+
+  for (size_t i = 0; i < loops_.size(); ++i) {
+    clients.push_back(Connect());
+    clients.emplace_back(Connect())->Send(Request(kEcho, 1));
+    busy_loops.insert(clients.back()->Read()->remark);
+  }
+
+  EXPECT_EQ(busy_loops.size(), loops_.size());
+}
 
 TEST_F(ServerTest, PutsFramesTogetherWhateverPiecesTheyComeIn) {
   const std::unique_ptr<Client> client = Connect();
@@ -178,6 +192,21 @@ TEST_F(SmallServerTest, CutsOffWhoeverHoldsMostWhenMemoryIsFull) {
   EXPECT_FALSE(greedy->Read().has_value());
   modest->Send(Request(kEcho, 2));
   EXPECT_TRUE(modest->Read().has_value());
+}
+
+// Neither loop is above the 4 MiB by itself, and the smaller client sends the bytes that are too many.
+TEST_F(SmallServerTest, TheMemoryOfAllLoopsCountsTogether) {
+  const std::unique_ptr<Client> smaller = Connect(), larger = Connect();
+  const std::string pull = Request(kPullMessage, 0, std::string(100'000, 'x'));
+  for (int i = 0; i < 30; ++i) larger->Send(pull);
+  larger->Send(Request(kEcho, 1));
+  ASSERT_TRUE(larger->Read().has_value());
+
+  for (int i = 0; i < 15; ++i) smaller->Send(pull);
+
+  EXPECT_FALSE(larger->Read().has_value());
+  smaller->Send(Request(kEcho, 2));
+  EXPECT_TRUE(smaller->Read().has_value());
 }
 
 }  // namespace

@@ -27,9 +27,6 @@ class ClassicClients {
   ClassicClients(ShardsClient& shards, common::Executor& loop, common::Clock& clock);
   ~ClassicClients();
 
-  common::Executor& loop() const { return loop_; }
-  common::Clock& clock() const { return clock_; }
-
   // To the leader of this shard.
   void Pass(const std::string& shard, classic::Call call, classic::Reply reply);
   // The shards to which this client has lines, in the order in which it got them.

@@ -95,7 +95,7 @@ class Broker final : public classic::ConsumerWatcher {
   common::Metrics metrics_;
   std::unique_ptr<common::GrpcServer> server_ = Listen(metrics_);
   classic::CallTable calls_{server_->data_plane(), clock_, nullptr};
-  ClassicLinesHandler lines_{calls_, server_->data_plane()};
+  ClassicLinesHandler lines_{[this]() -> classic::CallTable& { return calls_; }};
   std::vector<classic::Reply> held_;
   absl::Mutex mutex_;
   std::vector<std::string> heard_ ABSL_GUARDED_BY(mutex_);
@@ -248,7 +248,8 @@ class ClassicShardsTest : public ClassicClientTest, public registry::ShardDirect
     return Await(*asked);
   }
 
-  ClassicShards chooser_{*clients_, *shards_, *this};
+  classic::CallTable calls_{server_->data_plane(), clock_, nullptr};
+  ClassicShards chooser_{calls_, *clients_, *shards_, *this};
 };
 
 TEST_F(ClassicShardsTest, ARequestAboutAQueueGoesToTheShardThatItNames) {

@@ -18,11 +18,11 @@ absl::StatusOr<classic::Host> HostIn(const std::string& text) {
 
 }  // namespace
 
-// Owns itself until the call is over. Its reactions come on the loop of its connection, and pass to that of the calls.
+// Owns itself until the call is over.
 class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Passed>,
                                         public std::enable_shared_from_this<Line> {
  public:
-  Line(common::ServerCall& call, ClassicLinesHandler& all) : ServerStream(call), all_(all) {}
+  Line(common::ServerCall& call, ClassicLinesHandler& all) : ServerStream(call), all_(all), calls_(all.calls_here_()) {}
 
   void Begin() {
     self_ = shared_from_this();
@@ -33,10 +33,7 @@ class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Pass
 
  private:
   void OnReadDone(bool ok) override {
-    common::RunOrPost(all_.loop_, [self = self_, ok] { ok ? self->TakeHeard() : self->End(grpc::Status::OK); });
-  }
-
-  void TakeHeard() {
+    if (!ok) return End(grpc::Status::OK);
     if (ended_) return;
     const absl::Status taken = session_ == nullptr ? Greet() : TakeFrame();
     if (!taken.ok()) return End({grpc::StatusCode::INVALID_ARGUMENT, std::string(taken.message())});
@@ -47,7 +44,7 @@ class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Pass
     const absl::StatusOr<classic::Host> client = HostIn(heard_.client()), server = HostIn(heard_.server());
     if (!client.ok()) return client.status();
     if (!server.ok()) return server.status();
-    session_ = std::make_shared<classic::Session>(*client, *server, all_.loop_,
+    session_ = std::make_shared<classic::Session>(*client, *server, calls_.loop(),
                                                   [this](const classic::Frame& frame) { Send(frame); });
     session_->SetPassedOn();
     session_->DisconnectBy([this] { End({grpc::StatusCode::ABORTED, "an operator has disconnected the client"}); });
@@ -62,41 +59,40 @@ class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Pass
       return absl::OkStatus();
     }
     session_->TakeForm(*frame);
-    all_.calls_.Serve(session_, *std::move(frame),
-                      [session = session_](classic::Frame answer) { session->Answer(std::move(answer)); });
+    calls_.Serve(session_, *std::move(frame),
+                 [session = session_](classic::Frame answer) { session->Answer(std::move(answer)); });
     return absl::OkStatus();
   }
 
   // What the registry does not read waits with the call, where it counts as memory for clients.
   void Send(const classic::Frame& frame) { StartWrite(ToPassed(frame)); }
 
-  void OnCancel() override {
-    common::RunOrPost(all_.loop_, [self = self_] { self->End(grpc::Status::CANCELLED); });
-  }
+  void OnCancel() override { End(grpc::Status::CANCELLED); }
 
   void End(const grpc::Status& status) {
     if (std::exchange(ended_, true)) return;
     if (session_ != nullptr) {
       session_->End();
-      for (classic::ConsumerWatcher* const watcher : all_.calls_.watchers()) watcher->OnEnd(*session_);
+      for (classic::ConsumerWatcher* const watcher : calls_.watchers()) watcher->OnEnd(*session_);
     }
     Finish(status);
   }
 
   void OnDone() override {
     all_.open_.Remove(call());
-    common::RunOrPost(all_.loop_, [self = std::move(self_)] {});  // the session ends on its own loop
+    self_.reset();
   }
 
   ClassicLinesHandler& all_;
+  classic::CallTable& calls_;
   std::shared_ptr<Line> self_;
   Passed heard_;
   std::shared_ptr<classic::Session> session_;  // null: the registry has not said who it is
   bool ended_ = false;
 };
 
-ClassicLinesHandler::ClassicLinesHandler(classic::CallTable& calls, common::Executor& loop)
-    : RpcService("fulmar.classic.v1.Lines"), calls_(calls), loop_(loop) {
+ClassicLinesHandler::ClassicLinesHandler(std::function<classic::CallTable&()> calls_here)
+    : RpcService("fulmar.classic.v1.Lines"), calls_here_(std::move(calls_here)) {
   AddBidi("Connect", &ClassicLinesHandler::Connect);
 }
 

@@ -102,13 +102,13 @@ struct Asked {
 
 }  // namespace
 
-ClassicShards::ClassicShards(ClassicClients& clients, ShardsClient& leaders, registry::ShardDirectory& directory)
+ClassicShards::ClassicShards(const classic::CallTable& calls, ClassicClients& clients, ShardsClient& leaders,
+                             registry::ShardDirectory& directory)
     : clients_(clients),
       leaders_(leaders),
       directory_(directory),
       ends_(std::make_shared<classic::KeptEnds>(
-          clients.loop(), clients.clock(),
-          [this](classic::Call call, classic::Reply reply) { PassOnce(std::move(call), std::move(reply)); })) {}
+          calls, [this](classic::Call call, classic::Reply reply) { PassOnce(std::move(call), std::move(reply)); })) {}
 
 void ClassicShards::Pass(classic::Call call, classic::Reply reply) {
   if (call.request.code != classic::kEndTransaction) return PassOnce(std::move(call), std::move(reply));

@@ -27,7 +27,8 @@ namespace fulmar::gateway {
 // Borrows: everything given. Threads: the loop's.
 class ClassicShards {
  public:
-  ClassicShards(ClassicClients& clients, ShardsClient& leaders, registry::ShardDirectory& directory);
+  ClassicShards(const classic::CallTable& calls, ClassicClients& clients, ShardsClient& leaders,
+                registry::ShardDirectory& directory);
 
   void Pass(classic::Call call, classic::Reply reply);
 

@@ -53,7 +53,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_cmdline_main(config: pytest.Config) -> int | None:
-    config.option.name_prefix = "asan: " if SANITIZED else ""
+    sanitizer = "tsan" if config.option.bin.parent.name == "tsan" else "asan"
+    config.option.name_prefix = f"{sanitizer}: " if SANITIZED else ""
     if not config.option.write_docs:
         return None
     described = subprocess.check_output([config.option.bin / "fulmar", "config", "--describe"], text=True)

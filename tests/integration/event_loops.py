@@ -17,9 +17,9 @@ class ManyLoops(Cluster):
         return super().server(role, address, f"--server.loops={LOOPS}", *flags)
 
 
-def connections_of_loops(server):
+def connections_of_loops(server, protocol="grpc"):
     lines = server.http("/metrics")[1].splitlines()
-    return [int(line.split()[-1]) for line in lines if line.startswith("fulmar_grpc_loop_connections{")]
+    return [int(line.split()[-1]) for line in lines if line.startswith(f"fulmar_{protocol}_loop_connections{{")]
 
 
 def check_loads(context, server):

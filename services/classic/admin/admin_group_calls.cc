@@ -256,11 +256,11 @@ void GetAllProgress(const Core& core, const broker::Traffic& traffic, Reply repl
 
 // ---- clients
 
-json ConnectionOf(const Session& session) {
-  return {{"clientId", session.client_id()},
-          {"clientAddr", common::FormatHostPort({session.peer().ToText(), session.peer().port})},
-          {"language", NameOf(session.language())},
-          {"version", session.version()}};
+json ConnectionOf(const Contact& client) {
+  return {{"clientId", client.client_id()},
+          {"clientAddr", common::FormatHostPort({client.peer().ToText(), client.peer().port})},
+          {"language", NameOf(client.language())},
+          {"version", client.version()}};
 }
 
 json SubscriptionOf(const Subscription& subscription) {
@@ -284,12 +284,12 @@ Answer ConsumersAnswer(const Clients& clients, const std::string& group, const G
   json connections = json::array(), subscriptions = json::object();
   std::string type = "CONSUME_PASSIVELY", from = "CONSUME_FROM_LAST_OFFSET", model = "CLUSTERING";
   absl::btree_set<std::string> classic;
-  clients.ForEach([&](Session& session) {
-    const ConsumerGroup* const member = FindGroup(session, group);
+  clients.ForEach([&](const Contact& client) {
+    const ConsumerGroup* const member = FindGroup(client, group);
     if (member == nullptr) return;
     // One Go client has a connection through each gateway that it has used lately.
-    if (classic.insert(session.client_id()).second || session.language() != kGo)
-      connections.push_back(ConnectionOf(session));
+    if (classic.insert(client.client_id()).second || client.language() != kGo)
+      connections.push_back(ConnectionOf(client));
     for (const Subscription& each : member->subscriptions) subscriptions[each.topic] = SubscriptionOf(each);
     type = member->type;
     from = member->from;
@@ -332,9 +332,9 @@ void GetProducers(const Clients& clients, const Call& call, Reply reply) {
   const absl::StatusOr<std::string> group = call.fields().Required("producerGroup");
   if (!group.ok()) return std::move(reply)(ErrorAnswer(group.status()));
   json connections = json::array();
-  clients.ForEach([&](Session& session) {
-    const std::vector<std::string>& groups = session.heartbeat().producer_groups;
-    if (std::find(groups.begin(), groups.end(), *group) != groups.end()) connections.push_back(ConnectionOf(session));
+  clients.ForEach([&](const Contact& client) {
+    const std::vector<std::string>& groups = client.heartbeat().producer_groups;
+    if (std::find(groups.begin(), groups.end(), *group) != groups.end()) connections.push_back(ConnectionOf(client));
   });
   if (!connections.empty()) return std::move(reply)(JsonAnswer({{"connectionSet", connections}}));
   std::move(reply)(ToolError(absl::StrCat("no producer of group '", *group, "' is connected")));
@@ -342,11 +342,11 @@ void GetProducers(const Clients& clients, const Call& call, Reply reply) {
 
 Answer AllProducersAnswer(const Clients& clients, absl::Time now) {
   json groups = json::object();
-  clients.ForEach([&](Session& session) {
-    json producer = ConnectionOf(session);
+  clients.ForEach([&](const Contact& client) {
+    json producer = ConnectionOf(client);
     producer["remoteIP"] = TextIn(producer, "clientAddr");
     producer["lastUpdateTimestamp"] = absl::ToUnixMillis(now);  // it is connected
-    for (const std::string& group : session.heartbeat().producer_groups) groups[group].push_back(producer);
+    for (const std::string& group : client.heartbeat().producer_groups) groups[group].push_back(producer);
   });
   return JsonAnswer({{"data", std::move(groups)}});
 }

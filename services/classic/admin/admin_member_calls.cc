@@ -1,6 +1,6 @@
 #include "services/classic/admin/admin_member_calls.h"
 
-#include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,11 +22,11 @@ constexpr absl::Duration kForMember = absl::Seconds(10);
 
 void AskMember(const Core& core, const Clients& clients, const Frame& request, std::string body, Reply reply) {
   const std::string_view group = request.fields.Text("consumerGroup"), id = request.fields.Text("clientId");
-  Session* member = nullptr;
-  clients.ForEach([&](Session& session) {
-    if (session.client_id() == id && FindGroup(session, group) != nullptr) member = &session;
+  std::optional<Contact> member;
+  clients.ForEach([&](const Contact& client) {
+    if (client.client_id() == id && FindGroup(client, group) != nullptr) member = client;
   });
-  if (member == nullptr)
+  if (!member.has_value())
     return std::move(reply)(ToolError(
         absl::StrCat("group '", group, "' has no connected classic client '", id, "'; gRPC clients cannot be asked")));
   Frame question{.code = request.code, .body = common::SharedBytes(std::move(body))};
@@ -35,11 +35,13 @@ void AskMember(const Core& core, const Clients& clients, const Frame& request, s
     if (request.fields.Has(name)) question.fields.Add(name, std::string(request.fields.Text(name)));
   }
   question.fields.Add("brokerName", core.shard_name);
-  member->Ask(std::move(question), kForMember, [reply = std::move(reply)](const absl::StatusOr<Frame>& said) mutable {
-    if (!said.ok()) return std::move(reply)(ToolError(std::string(said.status().message())));
-    if (said->code != kSuccess) return std::move(reply)(ToolError(absl::StrCat("the client says: ", said->remark)));
-    std::move(reply)({.code = kSuccess, .remark = {}, .fields = {}, .body = std::string(said->body.view())});
-  });
+  member->Ask(
+      std::move(question), kForMember, core.loop,
+      [reply = std::move(reply)](const absl::StatusOr<Frame>& said) mutable {
+        if (!said.ok()) return std::move(reply)(ToolError(std::string(said.status().message())));
+        if (said->code != kSuccess) return std::move(reply)(ToolError(absl::StrCat("the client says: ", said->remark)));
+        std::move(reply)({.code = kSuccess, .remark = {}, .fields = {}, .body = std::string(said->body.view())});
+      });
 }
 
 // The group's progress stays as it is, whatever the member makes of the message.
@@ -75,8 +77,8 @@ absl::StatusOr<WantedMode> ModeIn(const Call& call) {
 void MakeMembersAsk(const Clients& clients, const std::string& group) {
   Frame notice{.code = kNotifyConsumerIdsChanged};
   notice.fields.Add("consumerGroup", group);
-  clients.ForEach([&](Session& session) {
-    if (FindGroup(session, group) != nullptr) session.Tell(notice);
+  clients.ForEach([&](const Contact& client) {
+    if (FindGroup(client, group) != nullptr) client.Tell(notice);
   });
 }
 

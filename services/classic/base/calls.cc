@@ -8,6 +8,7 @@
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
+#include "services/common/threads/event_loops.h"
 
 namespace fulmar::classic {
 namespace {
@@ -113,13 +114,19 @@ void CallTable::Serve(Call call, std::function<void(Frame)> write) {
   };
   if (call.request.code == kQueryConsumerOffset) reply = RefuseWithoutSkip(call, std::move(reply));
   if (refusals_ != nullptr) reply = CountingRefusal(call, *refusals_, std::move(reply));
-  if (guess_turns_.MayKnow(call.caller, call.session->is_doubtful())) return Run(std::move(call), std::move(reply));
-  // Its memory must go with the connection, which may be long before its turn.
+  if (shared_->guess_turns.MayKnow(call.caller, call.session->is_doubtful()))
+    return Run(std::move(call), std::move(reply));
+  AwaitTurn(std::move(call), std::move(reply));
+}
+
+// Its memory must go with the connection, which may be long before its turn. Any loop may give the turn.
+void CallTable::AwaitTurn(Call call, Reply reply) {
   const std::shared_ptr<WaitingCall> waiting(new WaitingCall{std::move(call), std::move(reply)});
   waiting->call.session->Keep(waiting);
-  guess_turns_.Wait(waiting->call.caller, [this, weak = std::weak_ptr(waiting)](bool in_time) {
+  const std::weak_ptr<WaitingCall> weak = waiting;
+  const auto take_turn = [this, weak](bool in_time) {
     const std::shared_ptr<WaitingCall> waiting = weak.lock();
-    if (waiting == nullptr) return false;
+    if (waiting == nullptr) return;
     const std::shared_ptr<Session> session = waiting->call.session;
     session->Drop(waiting);
     if (in_time) {
@@ -129,6 +136,10 @@ void CallTable::Serve(Call call, std::function<void(Frame)> write) {
       std::move(waiting->reply)(ErrorAnswer(
           errors::TooManyRequests("too many requests with this access key had a wrong signature; try again later")));
     }
+  };
+  shared_->guess_turns.Wait(waiting->call.caller, [this, weak, take_turn](bool in_time) {
+    if (weak.expired()) return false;
+    common::RunOrPost(loop_, [take_turn, in_time] { take_turn(in_time); });
     return true;
   });
 }

@@ -1,6 +1,8 @@
 #ifndef FULMAR_CLASSIC_CALLS_H_
 #define FULMAR_CLASSIC_CALLS_H_
 
+#include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -11,6 +13,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "services/broker/api/shard.h"
+#include "services/broker/filter/filter_cache.h"
 #include "services/classic/base/answer.h"
 #include "services/classic/base/session.h"
 #include "services/classic/wire/frame.h"
@@ -24,11 +27,11 @@
 
 namespace fulmar::classic {
 
-// What the handlers work with. All of it outlives them.
+// What the handlers of one loop work with. All of it outlives them.
 struct Core {
   broker::Shard& shard;
   registry::RouteSource& routes;
-  common::Executor& loop;  // everything in this module runs here
+  common::Executor& loop;
   common::Clock& clock;
   common::Random& random;
   security::AccessControl* access = nullptr;  // null: everybody may do everything
@@ -51,32 +54,50 @@ struct Call {
   broker::ClientRef client() const { return {.client_id = session->client_id(), .quota = caller.quota()}; }
 };
 
-// Hears who consumes. On the loop.
+// Hears who consumes. It is called on the session's loop.
 class ConsumerWatcher {
  public:
   virtual ~ConsumerWatcher() = default;
   // With each heartbeat; session.heartbeat() is the new one already. It names all groups of the client; those that it
   // does not name any more were left. A heartbeat whose client may not use one of its groups is refused before.
   virtual void OnHeartbeat(Session& session) = 0;
+  // The client has taken a producer group or a consumer group out of session.heartbeat().
+  virtual void OnUnregister(Session& /*session*/) {}
   // The client says that it leaves the group (it may still send offsets afterwards).
   virtual void OnLeave(Session& session, const std::string& group) = 0;
   // The connection has ended, and with it the membership in all groups.
   virtual void OnEnd(Session& session) = 0;
 };
 
-// The table from request codes to their handlers, in every process that classic clients talk to.
+// What the call tables of all loops have in common, because its bounds hold for the whole process. Threads: any.
+struct SharedBounds {
+  SharedBounds(common::Executor& timers, common::Clock& clock, const security::AccessControl* access)
+      : guess_turns(timers, clock, access) {}
+
+  security::GuessTurns guess_turns;
+  broker::FilterCache filters;
+  std::atomic<size_t> kept_end_bytes = 0;  // see KeptEnds
+};
+
+// The table from request codes to their handlers. Each loop of a process that classic clients talk to has one.
 // Borrows: everything given, and the watchers. Threads: the loop's; what is added, before the first request.
 class CallTable {
  public:
   using Handler = std::function<void(Call call, Reply reply)>;
 
-  // `access` null: everybody may do everything.
-  CallTable(common::Executor& loop, common::Clock& clock, security::AccessControl* access)
-      : loop_(loop), clock_(clock), access_(access), guess_turns_(loop, clock, access) {}
+  // `access` null: everybody may do everything. `shared` null: this is the only table.
+  CallTable(common::Executor& loop, common::Clock& clock, security::AccessControl* access,
+            std::shared_ptr<SharedBounds> shared = nullptr)
+      : loop_(loop),
+        clock_(clock),
+        access_(access),
+        shared_(shared != nullptr ? std::move(shared) : std::make_shared<SharedBounds>(loop, clock, access)) {}
   CallTable(const CallTable&) = delete;
   CallTable& operator=(const CallTable&) = delete;
 
+  common::Executor& loop() const { return loop_; }
   common::Clock& clock() const { return clock_; }
+  SharedBounds& shared() const { return *shared_; }
 
   // One handler for each code.
   void Add(RequestCode code, Handler handler);
@@ -97,12 +118,13 @@ class CallTable {
   security::Caller Admit(const Call& call) const;
   void Serve(Call call, std::function<void(Frame)> write);
   void AwaitKeys(Call call, std::function<void(Frame)> write);
+  void AwaitTurn(Call call, Reply reply);
   void Run(Call call, Reply reply);
 
   common::Executor& loop_;
   common::Clock& clock_;
   security::AccessControl* const access_;
-  security::GuessTurns guess_turns_;
+  const std::shared_ptr<SharedBounds> shared_;
   absl::flat_hash_map<int32_t, Handler> handlers_;
   std::vector<ConsumerWatcher*> watchers_;
   Handler others_;
@@ -112,7 +134,8 @@ class CallTable {
 // The same in front of a shard.
 class Calls : public CallTable {
  public:
-  explicit Calls(Core core) : CallTable(core.loop, core.clock, core.access), core_(std::move(core)) {}
+  explicit Calls(Core core, std::shared_ptr<SharedBounds> shared = nullptr)
+      : CallTable(core.loop, core.clock, core.access, std::move(shared)), core_(std::move(core)) {}
 
   const Core& core() const { return core_; }
 

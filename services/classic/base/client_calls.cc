@@ -49,17 +49,18 @@ void TakeHeartbeat(const Calls& calls, const Call& call, Reply reply) {
   session.Take(*std::move(beat));
   session.SetCaller(call.caller);
   if (is_first) KeepAlive(calls.core(), session);
-  NameProducerGroups(calls.core(), session);
   calls.core().shard.TouchClient(session.client(), "");
   for (ConsumerWatcher* const watcher : calls.watchers()) watcher->OnHeartbeat(session);
+  NameProducerGroups(calls.core(), session);  // only now can another loop find the client
   std::move(reply)({});
 }
 
 void Unregister(const Calls& calls, const Call& call, Reply reply) {
   const std::string consumer_group(call.fields().Text("consumerGroup"));
   call.session->Leave(call.fields().Text("producerGroup"), consumer_group);
-  if (!consumer_group.empty()) {
-    for (ConsumerWatcher* const watcher : calls.watchers()) watcher->OnLeave(*call.session, consumer_group);
+  for (ConsumerWatcher* const watcher : calls.watchers()) {
+    watcher->OnUnregister(*call.session);
+    if (!consumer_group.empty()) watcher->OnLeave(*call.session, consumer_group);
   }
   std::move(reply)({});
 }

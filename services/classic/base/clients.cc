@@ -1,30 +1,47 @@
 #include "services/classic/base/clients.h"
 
 #include <algorithm>
+#include <vector>
 
 namespace fulmar::classic {
 
-std::shared_ptr<Session> Clients::FindProducer(std::string_view client_id, std::string_view producer_group) const {
-  const auto [first, last] = sessions_.equal_range(std::string(client_id));
+std::optional<Contact> Clients::FindProducer(std::string_view client_id, std::string_view producer_group) const {
+  const absl::MutexLock lock(&mutex_);
+  const auto [first, last] = contacts_.equal_range(client_id);
   for (auto each = first; each != last; ++each) {
-    const std::vector<std::string>& groups = each->second->heartbeat().producer_groups;
+    const std::vector<std::string>& groups = each->second.heartbeat().producer_groups;
     if (producer_group.empty() || std::find(groups.begin(), groups.end(), producer_group) != groups.end())
       return each->second;
   }
-  return nullptr;
+  return std::nullopt;
 }
 
+void Clients::ForEach(absl::FunctionRef<void(const Contact&)> use) const {
+  std::vector<Contact> all;
+  {
+    const absl::MutexLock lock(&mutex_);
+    all.reserve(contacts_.size());
+    for (const auto& [id, contact] : contacts_) all.push_back(contact);
+  }
+  for (const Contact& contact : all) use(contact);
+}
+
+// Connections with the same id keep their order, so the same one gets all questions.
 void Clients::OnHeartbeat(Session& session) {
-  const auto [first, last] = sessions_.equal_range(session.client_id());
-  const bool is_known =
-      std::any_of(first, last, [&session](const auto& each) { return each.second.get() == &session; });
-  if (is_known) return;
-  OnEnd(session);  // it may have had another id
-  sessions_.emplace(session.client_id(), session.shared_from_this());
+  const absl::MutexLock lock(&mutex_);
+  const auto [place, is_new] = places_.try_emplace(&session);
+  const auto next = is_new ? contacts_.end() : contacts_.erase(place->second);
+  place->second = contacts_.emplace_hint(next, session.client_id(), Contact(session));
+}
+
+void Clients::OnUnregister(Session& session) {
+  const absl::MutexLock lock(&mutex_);
+  if (const auto place = places_.find(&session); place != places_.end()) place->second->second = Contact(session);
 }
 
 void Clients::OnEnd(Session& session) {
-  absl::erase_if(sessions_, [&session](const auto& each) { return each.second.get() == &session; });
+  const absl::MutexLock lock(&mutex_);
+  if (const auto place = places_.extract(&session); !place.empty()) contacts_.erase(place.mapped());
 }
 
 }  // namespace fulmar::classic

@@ -1,33 +1,41 @@
 #ifndef FULMAR_CLASSIC_CLIENTS_H_
 #define FULMAR_CLASSIC_CLIENTS_H_
 
-#include <memory>
+#include <functional>
+#include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 
-#include "absl/container/btree_map.h"
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
+#include "absl/synchronization/mutex.h"
 #include "services/classic/base/calls.h"
+#include "services/classic/base/contact.h"
 
 namespace fulmar::classic {
 
-// Finds connected clients by their ids, for what the server asks them. Threads: the loop's.
+// Finds the connected clients of all loops by their ids, for what the server asks them. Threads: any.
 class Clients final : public ConsumerWatcher {
  public:
-  // One connection of the client that names this producer group, or any group if it is empty. Null: there is none.
-  std::shared_ptr<Session> FindProducer(std::string_view client_id, std::string_view producer_group) const;
-
-  void ForEach(absl::FunctionRef<void(Session&)> use) const {
-    for (const auto& [id, session] : sessions_) use(*session);
-  }
+  // One connection of the client that names this producer group, or any group if it is empty.
+  std::optional<Contact> FindProducer(std::string_view client_id, std::string_view producer_group) const;
+  // `use` runs without the lock.
+  void ForEach(absl::FunctionRef<void(const Contact&)> use) const;
 
   void OnHeartbeat(Session& session) override;
+  void OnUnregister(Session& session) override;
   void OnLeave(Session&, const std::string&) override {}
   void OnEnd(Session& session) override;
 
  private:
   // Several connections may have one client id, by mistake or while one replaces another.
-  absl::btree_multimap<std::string, std::shared_ptr<Session>> sessions_;
+  using Contacts = std::multimap<std::string, Contact, std::less<>>;
+
+  mutable absl::Mutex mutex_;
+  Contacts contacts_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<const Session*, Contacts::iterator> places_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace fulmar::classic

@@ -24,9 +24,11 @@ void KeptEnds::End(const Target& target, Call call, Reply reply) {
   const std::string& name = target.shard;
   const size_t bytes = BytesOfEnd(call.request);
   const bool has_place = target.is_known || shards_.size() < kMaxShardsWithEnds || shards_.contains(name);
-  if (!has_place || bytes_ + bytes > (target.is_known ? kMaxBytes : kMaxBytes / 2))
+  const size_t with_it = bytes_ += bytes;
+  if (!has_place || with_it > (target.is_known ? kMaxBytes : kMaxBytes / 2)) {
+    bytes_ -= bytes;
     return attempt_(std::move(call), std::move(reply));
-  bytes_ += bytes;
+  }
   call.request.is_one_way = false;
   call.request.body = common::SharedBytes(std::string(call.request.body.view()));  // without the buffer it came in
   OfShard& shard = shards_[name];

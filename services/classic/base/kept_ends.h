@@ -1,6 +1,7 @@
 #ifndef FULMAR_CLASSIC_KEPT_ENDS_H_
 #define FULMAR_CLASSIC_KEPT_ENDS_H_
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -16,18 +17,21 @@ namespace fulmar::classic {
 // Repeats END_TRANSACTION requests while their shard has no leader or no room. No client does that itself: most send
 // the request one-way, and Flink's sink ignores the answer and cannot tell the outcome when it is asked later.
 //
-// A request is kept even if its client goes. Later ones for the same shard wait behind it, so that messages enter their
-// queues in the order of their commits.
-// Owned by a shared_ptr. Borrows: the loop and the clock. Threads: the loop's. Crash: what was kept is lost.
+// A request is kept even if its client goes. Later ones for the same shard wait behind it, so that the messages of a
+// connection enter their queues in the order of their commits.
+// Owned by a shared_ptr. Borrows: the calls. Threads: the loop's. Crash: what was kept is lost.
 class KeptEnds : public std::enable_shared_from_this<KeptEnds> {
  public:
   static constexpr absl::Duration kPause = absl::Milliseconds(200), kLongest = absl::Minutes(15);
-  // Of all requests without an outcome. Those beyond it get a single attempt.
+  // Of all requests without an outcome, on all loops together. Those beyond it get a single attempt.
   static constexpr size_t kMaxBytes = 64 << 20;
 
   // `attempt` passes a request to its shard, and always answers.
-  KeptEnds(common::Executor& loop, common::Clock& clock, CallTable::Handler attempt)
-      : loop_(loop), clock_(clock), attempt_(std::move(attempt)) {}
+  KeptEnds(const CallTable& calls, CallTable::Handler attempt)
+      : loop_(calls.loop()),
+        clock_(calls.clock()),
+        attempt_(std::move(attempt)),
+        bytes_(calls.shared().kept_end_bytes) {}
 
   struct Target {
     std::string shard;
@@ -62,7 +66,7 @@ class KeptEnds : public std::enable_shared_from_this<KeptEnds> {
   const CallTable::Handler attempt_;
   std::map<std::string, OfShard> shards_;  // by Target::shard, which may be empty
   uint64_t last_number_ = 0;
-  size_t bytes_ = 0;
+  std::atomic<size_t>& bytes_;
 };
 
 }  // namespace fulmar::classic

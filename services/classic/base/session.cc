@@ -1,5 +1,6 @@
 #include "services/classic/base/session.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -9,14 +10,26 @@
 namespace fulmar::classic {
 
 Session::Session(Host peer, Host local, common::Executor& loop, Write write)
-    : peer_(peer), local_(local), loop_(loop), write_(std::move(write)) {
-  heartbeat_.client_id = absl::StrCat(broker::kUnnamedClient, absl::BytesToHexString(peer.bytes()), ":", peer.port);
+    : ClientFacts(peer, local), loop_(loop), write_(std::move(write)) {
+  heartbeat_ = std::make_shared<const Heartbeat>(Heartbeat{
+      .client_id = absl::StrCat(broker::kUnnamedClient, absl::BytesToHexString(peer.bytes()), ":", peer.port)});
+}
+
+void Session::Take(Heartbeat heartbeat) {
+  const size_t bytes = BytesOf(heartbeat);
+  CountKept(bytes, std::exchange(heartbeat_bytes_, bytes));
+  heartbeat_ = std::make_shared<const Heartbeat>(std::move(heartbeat));
 }
 
 void Session::Leave(std::string_view producer_group, std::string_view consumer_group) {
-  std::erase(heartbeat_.producer_groups, producer_group);
-  std::erase_if(heartbeat_.consumer_groups,
-                [consumer_group](const ConsumerGroup& group) { return group.name == consumer_group; });
+  const auto is_left = [consumer_group](const ConsumerGroup& group) { return group.name == consumer_group; };
+  if (std::ranges::count(heartbeat_->producer_groups, producer_group) == 0 &&
+      std::ranges::none_of(heartbeat_->consumer_groups, is_left))
+    return;
+  Heartbeat rest = *heartbeat_;
+  std::erase(rest.producer_groups, producer_group);
+  std::erase_if(rest.consumer_groups, is_left);
+  Take(std::move(rest));
 }
 
 void Session::Tell(Frame request) {

@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/broker/api/shard.h"
+#include "services/classic/base/client_facts.h"
 #include "services/classic/wire/frame.h"
 #include "services/classic/wire/heartbeat.h"
 #include "services/classic/wire/host.h"
@@ -26,8 +27,8 @@ namespace fulmar::classic {
 // One connection of a client, as the handlers see it: who is there, and the way to ask him something.
 //
 // Handlers may keep it as long as they like; once the connection has ended, requests to it go nowhere.
-// Borrows: the loop, which outlives it. Threads: the loop's.
-class Session : public std::enable_shared_from_this<Session> {
+// Borrows: the loop, which outlives it. Threads: the loop's. Other threads use a Contact.
+class Session : public ClientFacts, public std::enable_shared_from_this<Session> {
  public:
   // Puts a frame on the connection.
   using Write = std::function<void(Frame)>;
@@ -35,9 +36,7 @@ class Session : public std::enable_shared_from_this<Session> {
 
   Session(Host peer, Host local, common::Executor& loop, Write write);
 
-  const Host& peer() const { return peer_; }
-  // The address that the client has connected to, as this machine sees it.
-  const Host& local() const { return local_; }
+  common::Executor& loop() const { return loop_; }
   // A registry stands between, which finds the leader: the client knows no other address.
   bool is_passed_on() const { return is_passed_on_; }
   void SetPassedOn() { is_passed_on_ = true; }
@@ -47,27 +46,14 @@ class Session : public std::enable_shared_from_this<Session> {
   bool is_tool() const { return is_tool_; }
   void SetTool() { is_tool_ = true; }
 
-  // What the last heartbeat said; empty before the first one, which comes at the same time as the first send. The
-  // client id is never empty: until then, it is made from the address.
-  const Heartbeat& heartbeat() const { return heartbeat_; }
-  const std::string& client_id() const { return heartbeat_.client_id; }
   broker::ClientRef client() const { return {.client_id = client_id()}; }
-  // As its last request said.
-  Language language() const { return language_; }
-  int32_t version() const { return version_; }
-  void Take(Heartbeat heartbeat) {
-    heartbeat_ = std::move(heartbeat);
-    const size_t bytes = BytesOf(heartbeat_);
-    CountKept(bytes, std::exchange(heartbeat_bytes_, bytes));
-  }
+  void Take(Heartbeat heartbeat);
   // Memory that is kept for this client between its requests: some of it has `now` bytes instead of `before`.
   void CountKept(size_t now, size_t before) { kept_bytes_ += now - before; }
   size_t kept_bytes() const { return kept_bytes_; }
   // The client has left these groups; either may be empty.
   void Leave(std::string_view producer_group, std::string_view consumer_group);
 
-  // Who has sent the last heartbeat.
-  const security::Caller& caller() const { return caller_; }
   void SetCaller(security::Caller caller) { caller_ = std::move(caller); }
 
   // Requests of the server to this client. Number, form, language and version are set here.
@@ -115,16 +101,11 @@ class Session : public std::enable_shared_from_this<Session> {
   };
   void Finish(int32_t opaque, absl::StatusOr<Frame> answer);
 
-  const Host peer_, local_;
   common::Executor& loop_;
   Write write_;  // null: ended
   std::function<void()> close_;
-  Heartbeat heartbeat_;
   size_t heartbeat_bytes_ = 0, kept_bytes_ = 0;
-  security::Caller caller_;
   HeaderForm form_ = HeaderForm::kJson;  // of the client's last request; C++ clients understand only their own
-  Language language_ = kJava;
-  int32_t version_ = 0;
   int32_t last_opaque_ = 0;
   bool is_doubtful_ = false;
   bool is_passed_on_ = false;

@@ -13,7 +13,6 @@
 #include "services/classic/wire/json_body.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
-#include "services/index/last_answers.h"
 #include "services/index/notes/pop_marks.h"
 
 namespace fulmar::classic {
@@ -26,8 +25,6 @@ size_t OwnerOfQueue(size_t number, size_t queues, size_t members, std::string_vi
   const size_t each = queues / members, with_one_more = queues % members;
   return number < with_one_more * (each + 1) ? number / (each + 1) : (number - with_one_more) / each;
 }
-
-using LastTopics = index::LastAnswers<index::TopicDefinition>;
 
 // One request on its way: the topic, then the mode, then the members. After an error, the client keeps what it has and
 // asks again a second later.
@@ -133,8 +130,7 @@ class Assigning : public std::enable_shared_from_this<Assigning> {
 
 }  // namespace
 
-void AddAssignmentCalls(Calls& calls, index::DefinitionStore& definitions) {
-  const LastTopics last(calls.core().loop);
+void AddAssignmentCalls(Calls& calls, index::DefinitionStore& definitions, const LastTopics& last) {
   calls.Add(kQueryAssignment, [&core = calls.core(), &definitions, last](const Call& call, Reply reply) {
     std::make_shared<Assigning>(core, definitions, last, std::move(reply))->Start(call);
   });

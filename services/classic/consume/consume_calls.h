@@ -10,17 +10,17 @@
 
 namespace fulmar::classic {
 
-// Everything with which classic clients consume. Borrows: the calls.
+// Everything with which the classic clients of one loop consume. Borrows: the calls and the members.
 class ConsumeCalls {
  public:
-  explicit ConsumeCalls(Calls& calls) : members_(calls), pull_(calls, members_) {
+  ConsumeCalls(Calls& calls, ConsumeMembers& members) : pull_(calls, members) {
+    AddMemberHandlers(calls);
     AddOffsetHandlers(calls);
     AddLockHandlers(calls);
     AddFailureHandler(calls);
   }
 
  private:
-  ConsumeMembers members_;
   ConsumePull pull_;
 };
 

@@ -3,33 +3,37 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/any_invocable.h"
+#include "absl/synchronization/mutex.h"
 #include "services/classic/base/calls.h"
+#include "services/classic/base/contact.h"
 
 namespace fulmar::classic {
 
-// Tells the shard who consumes, and the clients when that changes. Answers GET_CONSUMER_LIST_BY_GROUP and
-// CHECK_CLIENT_CONFIG.
+// Tells the shard who consumes, and the clients when that changes. All loops share one.
 //
 // Go's client asks its name servers in turn, and each gateway names itself as the broker. So every 30 s the client may
 // move to another address. It keeps its earlier connections and comes back to them. The shard knows all these
 // connections by one number. Two connections to the same address are still two clients.
 //
-// Borrows: the calls. Threads: the loop's.
+// Borrows: the shard. Threads: any; the destructor while no task of the shard runs.
 class ConsumeMembers final : public ConsumerWatcher {
  public:
-  explicit ConsumeMembers(Calls& calls);
+  ConsumeMembers(broker::Shard& shard, std::string shard_name);
   ~ConsumeMembers() override;
 
   void OnHeartbeat(Session& session) override;
+  void OnUnregister(Session& session) override;
   void OnLeave(Session& session, const std::string& group) override;
   void OnEnd(Session& session) override;
 
@@ -37,40 +41,41 @@ class ConsumeMembers final : public ConsumerWatcher {
   // for a stranger with another member's offsets, and would not know its filter. This says whether the call may be such
   // a pull. If its client is in fact another one, then it is no member, and the members read its queues.
   bool AwaitsName(const Call& call) const;
-  // Runs `then` after the heartbeat, or after three seconds at the latest. Never runs it if the connection ends before.
-  void AfterHeartbeat(Session& session, absl::AnyInvocable<void() &&> then);
 
  private:
   using Name = std::pair<security::Address, std::string>;  // the client's host and id
   struct Client {
     uint64_t number = 0;  // by which the shard names its connections
     Name name;
-    std::vector<std::shared_ptr<Session>> sessions;  // the one with the latest heartbeat is the last
+    std::vector<std::pair<const Session*, Contact>> connections;  // the one with the latest heartbeat is the last
     absl::btree_set<std::string> groups;
 
     bool HasConnectionTo(const Host& address) const;
+    void Forget(const Session& session);
   };
-  Client& Attach(Session& session);
-  void Detach(Session& session);
-  void StopWaiting(const Session& session);
-  void List(Call call, Reply reply);
-  void CheckClient(Call call, Reply reply);
-  std::shared_ptr<Session> SessionOf(uint64_t connection) const;
+  Client& Attach(Session& session) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Detach(Session& session) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::optional<Contact> ContactOf(uint64_t connection) const;
   void Tell(uint64_t connection, const std::string& group);
   void Tell(uint64_t connection, const broker::NewPlaces& places);
 
-  const Core& core_;
-  absl::flat_hash_map<uint64_t, Client> clients_;  // by number
-  absl::flat_hash_map<const Session*, uint64_t> numbers_;
-  absl::btree_map<Name, uint64_t> movers_;  // the number of the newest Go client with each name
-  absl::flat_hash_map<const Session*, std::vector<absl::AnyInvocable<void() &&>>> waiting_;
-  uint64_t last_number_ = 0;
+  broker::Shard& shard_;
+  const std::string shard_name_;
+  // Changes are posted to the shard under this lock, so that they arrive in their order.
+  mutable absl::Mutex mutex_;
+  absl::flat_hash_map<uint64_t, Client> clients_ ABSL_GUARDED_BY(mutex_);  // by number
+  absl::flat_hash_map<const Session*, uint64_t> numbers_ ABSL_GUARDED_BY(mutex_);
+  absl::btree_map<Name, uint64_t> movers_ ABSL_GUARDED_BY(mutex_);  // the number of the newest Go client with each name
+  uint64_t last_number_ ABSL_GUARDED_BY(mutex_) = 0;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
+// GET_CONSUMER_LIST_BY_GROUP and CHECK_CLIENT_CONFIG.
+void AddMemberHandlers(Calls& calls);
+
 // What the client's last heartbeat says of the group; null: it is no member, as far as we know. A client may ask before
 // we have heard its heartbeat, when this server has just begun.
-const ConsumerGroup* FindGroup(const Session& session, std::string_view group);
+const ConsumerGroup* FindGroup(const ClientFacts& client, std::string_view group);
 
 // A consumer may start before the first message of its topic. Creates the topic if that is allowed; `then` runs on the
 // loop in any case.

@@ -22,6 +22,7 @@ constexpr int64_t kSavesOffset = 1, kMayWait = 2, kHasFilter = 4, kHasClassFilte
 constexpr size_t kBesideRecord = 256;
 // The client gives up after 30 s.
 constexpr absl::Duration kMaxWait = absl::Seconds(25);
+constexpr absl::Duration kHeartbeatAfterMove = absl::Seconds(3);  // it is due a second after the new route
 
 // Every answer that is no error has all four numbers: official clients do not check for them.
 Answer OffsetsOf(const broker::PullOutcome& outcome, uint64_t next_replica) {
@@ -72,13 +73,15 @@ const Subscription* AnnouncedBy(const ConsumerGroup* member, std::string_view to
 
 }  // namespace
 
-ConsumePull::ConsumePull(Calls& calls, ConsumeMembers& members) : core_(calls.core()) {
+ConsumePull::ConsumePull(Calls& calls, ConsumeMembers& members)
+    : core_(calls.core()), filters_(calls.shared().filters) {
+  calls.AddWatcher(members);
   calls.AddWatcher(*this);
   for (const RequestCode code : {kPullMessage, kLitePullMessage}) {
     calls.Add(code, [this, &members](Call call, Reply reply) {
       if (!members.AwaitsName(call)) return Pull(std::move(call), std::move(reply));
       Session& session = *call.session;
-      members.AfterHeartbeat(session, [this, &members, call = std::move(call), reply = std::move(reply)]() mutable {
+      AfterHeartbeat(session, [this, &members, call = std::move(call), reply = std::move(reply)]() mutable {
         if (!members.AwaitsName(call)) return Pull(std::move(call), std::move(reply));
         const absl::StatusOr<int64_t> asked = call.fields().Number("queueOffset");
         std::move(reply)(asked.ok() ? GoOnAt(0, *asked) : ErrorAnswer(asked.status()));  // the client asks again
@@ -87,7 +90,23 @@ ConsumePull::ConsumePull(Calls& calls, ConsumeMembers& members) : core_(calls.co
   }
 }
 
+void ConsumePull::AfterHeartbeat(Session& session, absl::AnyInvocable<void() &&> then) {
+  const auto [waiting, is_first] = waiting_.try_emplace(&session);
+  waiting->second.push_back(std::move(then));
+  if (!is_first) return;
+  core_.loop.After(kHeartbeatAfterMove, [this, alive = std::weak_ptr<bool>(alive_), weak = session.weak_from_this()] {
+    if (const auto still = weak.lock(); still != nullptr && !alive.expired()) StopWaiting(*still);
+  });
+}
+
+void ConsumePull::StopWaiting(const Session& session) {
+  const auto waiting = waiting_.extract(&session);
+  if (waiting.empty()) return;
+  for (absl::AnyInvocable<void() &&>& then : waiting.mapped()) std::move(then)();
+}
+
 void ConsumePull::OnEnd(Session& session) {
+  waiting_.erase(&session);
   const auto found = open_.find(&session);
   if (found == open_.end()) return;
   const OpenPulls pulls = std::move(found->second);
@@ -96,6 +115,7 @@ void ConsumePull::OnEnd(Session& session) {
 }
 
 void ConsumePull::OnHeartbeat(Session& session) {
+  StopWaiting(session);
   const auto found = open_.find(&session);
   if (found == open_.end()) return;
   for (auto& [id, pull] : found->second) {

@@ -3,9 +3,11 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/functional/any_invocable.h"
 #include "services/broker/filter/filter_cache.h"
 #include "services/classic/base/calls.h"
 #include "services/classic/consume/consume_members.h"
@@ -16,6 +18,7 @@ namespace fulmar::classic {
 // Borrows: the calls and the members. Threads: the loop's.
 class ConsumePull final : public ConsumerWatcher {
  public:
+  // Also makes `members` a watcher of the calls, because they must hear of a heartbeat before the pulls do.
   ConsumePull(Calls& calls, ConsumeMembers& members);
 
   // Pulls that wait with a filter which the client has changed are answered, and the client repeats them.
@@ -35,6 +38,9 @@ class ConsumePull final : public ConsumerWatcher {
   };
   using OpenPulls = absl::btree_map<broker::ReceiveId, OpenPull>;
 
+  // Runs `then` after the heartbeat, or after three seconds at the latest. Never runs it if the connection ends before.
+  void AfterHeartbeat(Session& session, absl::AnyInvocable<void() &&> then);
+  void StopWaiting(const Session& session);
   // Returns whether its filter was changed meanwhile.
   bool Close(const Session* session, broker::ReceiveId id);
   void Pull(Call call, Reply reply);
@@ -46,8 +52,9 @@ class ConsumePull final : public ConsumerWatcher {
                                                          const Subscription* known, bool is_in_request);
 
   const Core& core_;
-  broker::FilterCache filters_;
+  broker::FilterCache& filters_;
   absl::flat_hash_map<const Session*, OpenPulls> open_;
+  absl::flat_hash_map<const Session*, std::vector<absl::AnyInvocable<void() &&>>> waiting_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 

@@ -43,7 +43,7 @@ class ConsumeTest : public testing::Test {
                         .clock = world_.clock,
                         .random = world_.random,
                         .shard_name = "broker-a"});
-    consume_.emplace(*calls_);
+    consume_.emplace(*calls_, members_.emplace(*world_.shard, "broker-a"));
   }
 
   std::unique_ptr<Client> Connect(const std::string& id, const std::string& expression = "*", bool is_sql = false) {
@@ -127,6 +127,7 @@ class ConsumeTest : public testing::Test {
   sim::SimExecutor loop_{world_.scheduler, "loop"};
   NoRoutes routes_;
   std::optional<Calls> calls_;
+  std::optional<ConsumeMembers> members_;
   std::optional<ConsumeCalls> consume_;
 };
 
@@ -226,7 +227,7 @@ TEST_F(CallsTest, AReplicaThatDoesNotLeadSendsPullsToTheOneThatDoes) {
                .random = random_,
                .shard_name = "shard-0",
                .replica = 2}};
-  ConsumeMembers members(calls);
+  ConsumeMembers members(shard_, "shard-0");
   ConsumePull pull(calls, members);
   const auto ask = [&] {
     std::optional<Frame> answer;

@@ -138,7 +138,8 @@ void PostponePopped(const Core& core, const Call& call, Reply reply) {
 
 }  // namespace
 
-PopCalls::PopCalls(Calls& calls, absl::Duration min_invisible) : core_(calls.core()), min_invisible_(min_invisible) {
+PopCalls::PopCalls(Calls& calls, absl::Duration min_invisible)
+    : core_(calls.core()), min_invisible_(min_invisible), filters_(calls.shared().filters) {
   calls.AddWatcher(*this);
   calls.Add(kPopMessage, [this](const Call& call, Reply reply) { Pop(call, std::move(reply)); });
   calls.Add(kAckMessage, [this](const Call& call, Reply reply) { AckPopped(core_, call, std::move(reply)); });

@@ -33,7 +33,7 @@ class PopCalls final : public ConsumerWatcher {
 
   const Core& core_;
   const absl::Duration min_invisible_;
-  broker::FilterCache filters_;
+  broker::FilterCache& filters_;
   // For each connection that has popped: its open requests, with their groups.
   absl::flat_hash_map<const Session*, absl::btree_map<broker::ReceiveId, std::string>> open_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);

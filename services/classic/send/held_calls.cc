@@ -101,7 +101,7 @@ void AddHeldCalls(Calls& calls, PassToReplica pass) {
   const auto attempt = [&core, pass = std::move(pass)](const Call& call, Reply reply) {
     EndAtLeader(core, pass, call, std::move(reply));
   };
-  const auto kept = std::make_shared<KeptEnds>(core.loop, core.clock, attempt);
+  const auto kept = std::make_shared<KeptEnds>(calls, attempt);
   calls.Add(kEndTransaction, [kept, &core](Call call, Reply reply) {
     // The server that has passed it on keeps the request itself, and knows the next leader.
     if (call.session->is_passed_on() && !call.request.is_one_way) return EndTransaction(core, call, std::move(reply));
@@ -123,19 +123,20 @@ void AskClassicProducer(const Calls& calls, const Clients& clients, const std::s
   const std::vector<Property> properties = ParseProperties(message.ok() ? message->properties : std::string_view());
   const std::string_view group = FindProperty(properties, property::kProducerGroup),
                          id = FindProperty(properties, property::kUniqueKey);
-  const std::shared_ptr<Session> session = group.empty() ? nullptr : clients.FindProducer(client_id, group);
-  if (session == nullptr || !session->caller().CheckPub(question.topic).ok()) return std::move(taken)(false);
+  const std::optional<Contact> producer = group.empty() ? std::nullopt : clients.FindProducer(client_id, group);
+  if (!producer.has_value() || !producer->caller().CheckPub(question.topic).ok()) return std::move(taken)(false);
 
   Frame request{.code = kCheckTransactionState};
   request.fields.Add("tranStateTableOffset", int64_t{0});
   request.fields.Add("commitLogOffset", handle->handle.id);
   request.fields.Add("msgId", std::string(id));
   request.fields.Add("transactionId", std::string(id));
-  request.fields.Add("offsetMsgId", OffsetMessageId{.store = session->local(), .position = handle->handle.id}.ToText());
+  request.fields.Add("offsetMsgId",
+                     OffsetMessageId{.store = producer->local(), .position = handle->handle.id}.ToText());
   request.fields.Add("topic", question.topic);
   request.fields.Add("bname", calls.core().shard_name);
   request.body = common::SharedBytes(std::move(body));
-  session->Tell(std::move(request));
+  producer->Tell(std::move(request));
   std::move(taken)(true);
 }
 

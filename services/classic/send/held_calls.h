@@ -19,7 +19,7 @@ using PassToReplica = std::function<void(uint64_t replica, Call call, Reply repl
 void AddHeldCalls(Calls& calls, PassToReplica pass = nullptr);
 
 // Asks a classic client for the end of a half message. `taken` is told whether somebody was asked: the client is here,
-// belongs to the message's producer group, and may send to its topic. On the loop.
+// belongs to the message's producer group, and may send to its topic. Any loop may ask.
 void AskClassicProducer(const Calls& calls, const Clients& clients, const std::string& client_id,
                         const broker::OrphanedTransaction& question, absl::AnyInvocable<void(bool taken) &&> taken);
 

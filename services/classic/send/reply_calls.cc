@@ -1,6 +1,6 @@
 #include "services/classic/send/reply_calls.h"
 
-#include <memory>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -81,10 +81,10 @@ void PassOn(const Core& core, const Clients& clients, const Call& call, Reply re
   if (client_id.empty())
     return std::move(reply)(
         ErrorAnswer(errors::BadRequest("the reply has no property REPLY_TO_CLIENT, which names who waits for it")));
-  const std::shared_ptr<Session> requester = clients.FindProducer(client_id, "");
-  if (requester == nullptr) return std::move(reply)(NotDelivered(client_id, "it is not connected to this server"));
+  const std::optional<Contact> requester = clients.FindProducer(client_id, "");
+  if (!requester.has_value()) return std::move(reply)(NotDelivered(client_id, "it is not connected to this server"));
   const Host here = requester->local();
-  requester->Ask(PushOf(call, *header, here, core.clock.Now()), kForAnswer,
+  requester->Ask(PushOf(call, *header, here, core.clock.Now()), kForAnswer, core.loop,
                  [client_id, here, message_id = std::string(FindProperty(properties, property::kUniqueKey)),
                   reply = std::move(reply)](const absl::StatusOr<Frame>& taken) mutable {
                    if (!taken.ok()) return std::move(reply)(NotDelivered(client_id, taken.status().message()));

@@ -71,6 +71,7 @@ class GrpcServer {
   // Connections, open streams, requests and answers, for metrics. Any thread.
   const Http2Server& connections() const { return parts_.first().connections; }
   Http2Server& connections() { return parts_.first().connections; }
+  Http2Server& connections_of(const EventLoop& loop) { return parts_.of(loop).connections; }
 
   // A new certificate, for connections from now on. As Listener::UseIdentity().
   absl::Status UseIdentity(const TlsIdentity& identity);

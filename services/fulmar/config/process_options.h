@@ -70,7 +70,7 @@ struct AreDelayLevels : common::option_checks::Any {
          "not read. At this limit, the server ends calls of the clients that hold most. One request gets at most a quarter of "   \
          "it, but always 5 MiB. 0: a quarter of what the process may use (container, ulimit -v, machine).")                       \
   OPTION(int32_t, loops, 0, Between(0, 64), kRestart,                                                                             \
-         "Threads among which gRPC connections are dealt. 0: by the cores that the process may use (container, affinity). A "     \
+         "Threads among which the connections are dealt. 0: by the cores that the process may use (container, affinity). A "      \
          "registry then has one for each core, up to 16; a broker or standalone server one for every two cores, up to 3; the "    \
          "offset service has one.")                                                                                               \
   OPTION(bool, internal_services, false, Any(), kRestart,                                                                         \

@@ -54,10 +54,10 @@ registry::Announcer::AskState AskShardFor(ReplicaLink& link, broker::Shard& shar
   };
 }
 
-classic::PassToReplica PassOver(const ReplicaLink& link, gateway::ClassicLeaderClient& client) {
+classic::PassToReplica PassOver(const ReplicaLink& link, const common::PerLoop<gateway::ClassicLeaderClient>& client) {
   return [&link, &client](uint64_t replica, classic::Call call, classic::Reply reply) {
     for (const auto& [id, endpoint] : link.known()) {
-      if (id == replica) return client.Pass(endpoint, std::move(call), std::move(reply));
+      if (id == replica) return client.here().Pass(endpoint, std::move(call), std::move(reply));
     }
     std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("this replica does not know where its leader is")));
   };
@@ -101,14 +101,15 @@ absl::Status WithBroker(Process& process, MemberServices& cards, RunService run)
                                      process.machine().clock, process.rpc_metrics_of_shard());
   broker::StreamHandler streams = ServeStreams(process, broker->shard(), messaging);
   const ReplicaSet& replicas = link->replicas();
-  gateway::ClassicLeaderClient leader(
-      process.server().clients(), process.server().data_plane(),
-      [&process](const std::string& endpoint) { return process.ChannelTo(Role::kBroker, endpoint); });
+  const auto to_broker = [&process](const std::string& endpoint) { return process.ChannelTo(Role::kBroker, endpoint); };
+  const common::PerLoop<gateway::ClassicLeaderClient> leader(process.server().loops(), [&](common::EventLoop& loop) {
+    return gateway::ClassicLeaderClient(process.server().clients(), loop, to_broker);
+  });
   ClassicEdge classic(process, broker->shard(), routes, messaging.Asker(),
                       replicas.all.size() > 1 || replicas.joins ? replicas.own_id : 0, PassOver(*link, leader));
   classic.SendToRegistries(options.broker.registries);
   classic.Administer(stores, broker->metrics());
-  gateway::ClassicLinesHandler classic_lines(classic.calls(), process.server().data_plane());
+  gateway::ClassicLinesHandler classic_lines([&classic]() -> auto& { return classic.calls_here(); });
   process.server().AddService(classic_lines);
   admin::LocalAdminView view(
       options.broker.shard, broker->shard(), {process.advertised(), Version()},

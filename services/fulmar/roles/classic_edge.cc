@@ -34,11 +34,12 @@ constexpr char kUsualAddress[] = "127.0.0.1:9876";
 // For clients to take their last answers.
 constexpr absl::Duration kForLastAnswers = absl::Milliseconds(250);
 
-classic::Core CoreOf(Process& process, broker::Shard& shard, registry::RouteSource& routes, uint64_t replica) {
+classic::Core CoreOf(Process& process, common::Executor& loop, broker::Shard& shard, registry::RouteSource& routes,
+                     uint64_t replica) {
   const ProcessOptions& options = process.options();
   return {.shard = shard,
           .routes = routes,
-          .loop = process.server().data_plane(),
+          .loop = loop,
           .clock = process.machine().clock,
           .random = process.machine().random,
           .access = &process.access(),
@@ -64,44 +65,52 @@ void FindIdAt(const classic::Core& core, std::vector<std::string> topics, LogPos
 
 }  // namespace
 
+ClassicEdge::Part::Part(ClassicEdge& edge, common::EventLoop& loop, classic::Core core,
+                        const classic::PassToReplica& pass)
+    : calls(std::move(core), edge.bounds_),
+      consume(calls, edge.members_),
+      pops(calls, edge.process_.options().broker.receive_min_invisible_duration) {
+  const ProcessOptions& options = edge.process_.options();
+  calls.CountRefusalsIn(edge.process_.refusals());
+  calls.AddWatcher(edge.clients_);
+  classic::AddClientCalls(calls);
+  classic::AddSendCalls(calls, {.max_delay = options.broker.delay_horizon, .levels = options.broker.delay_levels});
+  classic::AddCopyCalls(calls, {});
+  classic::AddHeldCalls(calls, pass);
+  classic::AddReplyCalls(calls, edge.clients_);
+  edge.server_.ServeOn(loop, calls, edge.process_.server().connections_of(loop));
+}
+
 ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::RouteSource& routes,
-                         broker::AskProducer ask_others, uint64_t replica, classic::PassToReplica pass)
+                         broker::AskProducer ask_others, uint64_t replica, const classic::PassToReplica& pass)
     : process_(process),
-      calls_(CoreOf(process, shard, routes, replica)),
-      consume_(calls_),
-      pops_(calls_, process.options().broker.receive_min_invisible_duration),
-      server_(process.server().data_plane(), calls_, process.server().connections(), process.machine().metrics) {
-  calls_.CountRefusalsIn(process.refusals());
-  calls_.AddWatcher(clients_);
-  classic::AddClientCalls(calls_);
-  classic::AddSendCalls(
-      calls_, {.max_delay = process.options().broker.delay_horizon, .levels = process.options().broker.delay_levels});
+      bounds_(std::make_shared<classic::SharedBounds>(process.server().data_plane(), process.machine().clock,
+                                                      &process.access())),
+      members_(shard, process.options().broker.shard),
+      server_(process.machine().metrics),
+      parts_(process.server().loops(), [&](common::EventLoop& loop) {
+        return Part(*this, loop, CoreOf(process, loop, shard, routes, replica), pass);
+      }) {
   process.machine()
       .metrics
       .AddGauge("fulmar_broker_delay_levels",
                 "1; the label has broker.delay.levels, which must be the same on all brokers",
                 {{"levels", process.options().broker.delay_levels.text()}})
       .Set(1);
-  classic::AddCopyCalls(calls_, {});
-  classic::AddHeldCalls(calls_, std::move(pass));
-  classic::AddReplyCalls(calls_, clients_);
   AskProducersOfBothKinds(shard, std::move(ask_others));
   if (process.has_peers()) return;  // The registry of this process takes the connections.
-  process.server().TakeClassic([this](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
-    server_.Add(std::move(socket), std::move(counted));
-  });
-  ListenOnVipPorts(process, server_);
+  TakeClassicConnections(process, server_);
 }
 
 void ClassicEdge::AnswerRoutes(registry::ShardDirectory& directory) {
-  const classic::Core& core = calls_.core();
-  classic::AddRouteCalls(calls_, core.loop, directory,
-                         {.cluster = core.cluster,
-                          .auto_create_topics = core.auto_create_topics,
-                          .auto_create_queues = core.auto_create_queues,
-                          .takes_everything = true,
-                          .own_shard = core.shard_name,
-                          .advertised = core.advertised});
+  const classic::Core& core = parts_.first().calls.core();
+  const classic::RouteOptions options{.cluster = core.cluster,
+                                      .auto_create_topics = core.auto_create_topics,
+                                      .auto_create_queues = core.auto_create_queues,
+                                      .takes_everything = true,
+                                      .own_shard = core.shard_name,
+                                      .advertised = core.advertised};
+  parts_.ForEach([&](Part& part) { classic::AddRouteCalls(part.calls, part.calls.loop(), directory, options); });
   FULMAR_LOG(kInfo, "classic_clients",
              {{"name_server", process_.advertised()}, {"told_address", DescribeToldAddress(core.advertised)}});
 }
@@ -110,29 +119,35 @@ void ClassicEdge::SendToRegistries(const std::vector<std::string>& registries) {
   const std::string remark =
       absl::StrCat("this is a broker: the name servers of classic clients are the registries, here ",
                    absl::StrJoin(registries, ";"));
-  calls_.Add(classic::kGetRouteInfoByTopic, [remark](const classic::Call&, classic::Reply reply) {
+  const auto refuse = [remark](const classic::Call&, classic::Reply reply) {
     std::move(reply)({.code = classic::kRequestCodeNotSupported, .remark = remark, .fields = {}, .body = {}});
-  });
+  };
+  parts_.ForEach([&](Part& part) { part.calls.Add(classic::kGetRouteInfoByTopic, refuse); });
 }
 
 void ClassicEdge::Administer(index::DefinitionStore& definitions, const ShardMetrics& metrics) {
-  const classic::Core& core = calls_.core();
-  classic::AddNameServerCalls(calls_, core.loop, definitions, core.cluster, [&core](const classic::Session& session) {
+  const classic::Core& core = parts_.first().calls.core();
+  const auto brokers = [&core](const classic::Session& session) {
     return std::map<std::string, std::string>{{core.shard_name, classic::AddressFor(session, core.advertised)}};
+  };
+  const classic::BrokerFacts facts = WatchBrokerFacts(process_, core, metrics.traffic());
+  const classic::LastTopics last_topics(core.loop);
+  parts_.ForEach([&](Part& part) {
+    classic::AddNameServerCalls(part.calls, part.calls.loop(), definitions, core.cluster, brokers);
+    classic::AddAdminTopicCalls(part.calls, definitions, *metrics.traffic());
+    classic::AddAdminGroupCalls(part.calls, definitions, clients_, *metrics.traffic());
+    classic::AddAdminResetCalls(part.calls);
+    classic::AddLookupCalls(part.calls, definitions);
+    classic::AddAdminMemberCalls(part.calls, definitions, clients_);
+    classic::AddAssignmentCalls(part.calls, definitions, last_topics);
+    classic::AddAdminBrokerCalls(part.calls, *metrics.traffic(), facts);
   });
-  classic::AddAdminTopicCalls(calls_, definitions, *metrics.traffic());
-  classic::AddAdminGroupCalls(calls_, definitions, clients_, *metrics.traffic());
-  classic::AddAdminResetCalls(calls_);
-  classic::AddLookupCalls(calls_, definitions);
-  classic::AddAdminMemberCalls(calls_, definitions, clients_);
-  classic::AddAssignmentCalls(calls_, definitions);
-  classic::AddAdminBrokerCalls(calls_, *metrics.traffic(), WatchBrokerFacts(process_, core, metrics.traffic()));
 }
 
 // The address in the id is not compared: it may be that of a gateway, or of a replica that no longer leads.
 admin::LocalAdminView::ResolveId ClassicEdge::OffsetIdResolver(index::DefinitionStore& definitions) {
-  return [&core = calls_.core(), &definitions](const std::string& topic, const std::string& text,
-                                               index::Done<std::string> done) {
+  return [&core = parts_.first().calls.core(), &definitions](const std::string& topic, const std::string& text,
+                                                             index::Done<std::string> done) {
     const absl::StatusOr<classic::OffsetMessageId> id = classic::OffsetMessageId::Parse(text);
     // The ids that clients make have the same length, but seldom a port in its place.
     if (!id.ok() || id->store.port < 1 || id->store.port > UINT16_MAX || id->position <= 0)
@@ -155,11 +170,11 @@ void ClassicEdge::AskProducersOfBothKinds(broker::Shard& shard, broker::AskProdu
   shard.AskProducersBy([this, ask_others = std::move(ask_others)](const std::string& client_id,
                                                                   broker::OrphanedTransaction question,
                                                                   absl::AnyInvocable<void(bool) &&> taken) {
-    calls_.core().loop.Post(
+    process_.server().data_plane().Post(
         [this, &ask_others, client_id, question = std::move(question), taken = std::move(taken)]() mutable {
-          if (clients_.FindProducer(client_id, "") == nullptr)
+          if (!clients_.FindProducer(client_id, "").has_value())
             return ask_others(client_id, std::move(question), std::move(taken));
-          classic::AskClassicProducer(calls_, clients_, client_id, question, std::move(taken));
+          classic::AskClassicProducer(parts_.first().calls, clients_, client_id, question, std::move(taken));
         });
   });
 }
@@ -187,7 +202,10 @@ absl::Status ListenOnClassicPort(Process& process) {
   return absl::OkStatus();
 }
 
-void ListenOnVipPorts(Process& process, classic::Server& server) {
+void TakeClassicConnections(Process& process, classic::Server& server) {
+  process.server().TakeClassic([&server](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
+    server.Add(std::move(socket), std::move(counted));
+  });
   if (process.options().server.classic_listen == "none") return;
   for (common::HostPort where : process.server().Addresses()) {
     where.port -= classic::kVipPortDistance;

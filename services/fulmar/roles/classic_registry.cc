@@ -62,49 +62,58 @@ bool TakesEverything(const ProcessOptions& options) {
 
 }  // namespace
 
+ClassicRegistry::Part::Part(ClassicRegistry& all, common::EventLoop& loop, index::DefinitionStore& definitions,
+                            gateway::ShardsClient& leaders)
+    : calls(loop, all.process_.machine().clock, &all.process_.access(), all.bounds_),
+      passed(leaders, loop, calls.clock()),
+      shards(calls, passed, leaders, *all.directory_) {
+  const ProcessOptions& options = all.process_.options();
+  const bool is_gateway = TakesEverything(options);
+  routes = classic::RouteHandler(loop, *all.directory_,
+                                 {.auto_create_topics = options.definitions.auto_create_topics,
+                                  .auto_create_queues = options.definitions.auto_create_queues,
+                                  .takes_everything = is_gateway,
+                                  .advertised = ToldAddress(options)});
+  calls.Add(classic::kGetRouteInfoByTopic, [this, &all](classic::Call call, classic::Reply reply) {
+    all.GiveRoute(std::move(call), std::move(reply), calls.clock().Steady() + kLongestRouteWait);
+  });
+  classic::AddNameServerCalls(calls, loop, definitions, "DefaultCluster",
+                              [&all](const classic::Session& session) { return all.BrokersFor(session); });
+  calls.CountRefusalsIn(all.process_.refusals());
+  calls.AddForOthers([this, &all, is_gateway](classic::Call call, classic::Reply reply) {
+    is_gateway ? shards.Pass(std::move(call), std::move(reply)) : all.StandIn(std::move(call), std::move(reply));
+  });
+  all.server_.ServeOn(loop, calls, all.process_.server().connections_of(loop));
+}
+
 ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& directory,
-                                 index::DefinitionStore& definitions, gateway::ShardsClient& shards)
+                                 index::DefinitionStore& definitions,
+                                 const common::PerLoop<gateway::ShardsClient>& shards)
     : process_(process),
       started_(process.machine().clock.Steady()),
       directory_(std::make_unique<WhenReady>(directory, is_ready_)),
-      passed_(shards, process.server().data_plane(), process.machine().clock),
-      shards_(passed_, shards, *directory_),
-      calls_(process.server().data_plane(), process.machine().clock, &process.access()),
-      server_(process.server().data_plane(), calls_, process.server().connections(), process.machine().metrics) {
+      bounds_(std::make_shared<classic::SharedBounds>(process.server().data_plane(), process.machine().clock,
+                                                      &process.access())),
+      server_(process.machine().metrics),
+      parts_(process.server().loops(),
+             [&](common::EventLoop& loop) { return Part(*this, loop, definitions, shards.of(loop)); }) {
+  TakeClassicConnections(process, server_);
   const ProcessOptions& options = process.options();
-  const bool is_gateway = TakesEverything(options);
-  routes_ = classic::RouteHandler(process.server().data_plane(), *directory_,
-                                  {.auto_create_topics = options.definitions.auto_create_topics,
-                                   .auto_create_queues = options.definitions.auto_create_queues,
-                                   .takes_everything = is_gateway,
-                                   .advertised = ToldAddress(options)});
-  calls_.Add(classic::kGetRouteInfoByTopic, [this](classic::Call call, classic::Reply reply) {
-    GiveRoute(std::move(call), std::move(reply), calls_.clock().Steady() + kLongestRouteWait);
-  });
-  classic::AddNameServerCalls(calls_, process.server().data_plane(), definitions, "DefaultCluster",
-                              [this](const classic::Session& session) { return BrokersFor(session); });
-  calls_.CountRefusalsIn(process.refusals());
-  calls_.AddForOthers([this, is_gateway](classic::Call call, classic::Reply reply) {
-    is_gateway ? shards_.Pass(std::move(call), std::move(reply)) : StandIn(std::move(call), std::move(reply));
-  });
-  process.server().TakeClassic([this](std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
-    server_.Add(std::move(socket), std::move(counted));
-  });
-  ListenOnVipPorts(process, server_);
   const std::string here = DescribeToldAddress(ToldAddress(options));
   FULMAR_LOG(kInfo, "classic_clients",
              {{"name_server", process.advertised()},
-              {"told_address", is_gateway ? here : "those that the brokers advertise"}});
+              {"told_address", TakesEverything(options) ? here : "those that the brokers advertise"}});
 }
 
 void ClassicRegistry::GiveRoute(classic::Call call, classic::Reply reply, absl::Duration until) {
-  const absl::Duration now = calls_.clock().Steady();
+  const Part& part = parts_.here();
+  const absl::Duration now = part.calls.clock().Steady();
   if (is_ready_ || now >= until || (directory_->CountShards() == 0 && now >= started_ + kFirstBrokerDue))
-    return routes_(std::move(call), std::move(reply));
+    return part.routes(std::move(call), std::move(reply));
   // Its memory goes with the connection.
   const auto waiting = std::make_shared<std::pair<classic::Call, classic::Reply>>(std::move(call), std::move(reply));
   waiting->first.session->Keep(waiting);
-  process_.server().data_plane().After(kRoutePause, [this, until, weak = std::weak_ptr(waiting)] {
+  part.calls.loop().After(kRoutePause, [this, until, weak = std::weak_ptr(waiting)] {
     const auto still = weak.lock();
     if (still == nullptr) return;
     still->first.session->Drop(still);
@@ -134,7 +143,7 @@ void ClassicRegistry::StandIn(classic::Call call, classic::Reply reply) {
       return PassMessage(std::move(call), std::move(reply));
     case classic::kEndTransaction:
       // Flink commits with a new producer, which sends to its name server as long as it has no route.
-      return shards_.Pass(std::move(call), std::move(reply));
+      return parts_.here().shards.Pass(std::move(call), std::move(reply));
     case classic::kHeartBeat:
     case classic::kUnregisterClient:
       return std::move(reply)({});  // the shards hear it themselves
@@ -144,7 +153,7 @@ void ClassicRegistry::StandIn(classic::Call call, classic::Reply reply) {
     case classic::kQueryAssignment:
       // All shards know the same.
       if (const std::vector<registry::ShardPlace> places = directory_->Shards({}); !places.empty())
-        return passed_.Pass(places.front().name, std::move(call), std::move(reply));
+        return parts_.here().passed.Pass(places.front().name, std::move(call), std::move(reply));
       return std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("this registry knows no broker yet")));
     case classic::kGetTopicStatsInfo:
     case classic::kInvokeBrokerToResetOffset:
@@ -174,19 +183,19 @@ void ClassicRegistry::PassMessage(classic::Call call, classic::Reply reply) {
   using Found = absl::StatusOr<index::TopicDefinition>;
   directory_->FindTopic(
       header->topic,
-      classic::OnLoop<Found>(process_.server().data_plane(), [this, call = std::move(call),
-                                                              reply = std::move(reply)](const Found& found) mutable {
+      classic::OnLoop<Found>(parts_.here().calls.loop(), [this, call = std::move(call),
+                                                          reply = std::move(reply)](const Found& found) mutable {
         if (!found.ok()) return std::move(reply)(classic::ErrorAnswer(found.status()));
         for (const registry::ShardPlace& place : directory_->Shards(index::HoldersOf(*found))) {
           if (index::FindClosed(*found, place.name) == nullptr)
-            return passed_.Pass(place.name, std::move(call), std::move(reply));
+            return parts_.here().passed.Pass(place.name, std::move(call), std::move(reply));
         }
         std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("no shard of the topic is known here")));
       }));
 }
 
 void ClassicRegistry::Stop() {
-  common::RunAndWait(process_.server().data_plane(), [this] { passed_.Stop(); });
+  parts_.ForEach([](Part& part) { common::RunAndWait(part.calls.loop(), [&part] { part.passed.Stop(); }); });
   server_.Stop(kForAnswers);
 }
 

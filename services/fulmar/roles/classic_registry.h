@@ -8,6 +8,7 @@
 
 #include "services/classic/base/calls.h"
 #include "services/classic/server.h"
+#include "services/common/threads/event_loops.h"
 #include "services/fulmar/process/process.h"
 #include "services/gateway/classic_client.h"
 #include "services/gateway/classic_shards.h"
@@ -23,7 +24,7 @@ class ClassicRegistry {
  public:
   // Before process.Serve().
   ClassicRegistry(Process& process, registry::ShardDirectory& directory, index::DefinitionStore& definitions,
-                  gateway::ShardsClient& shards);
+                  const common::PerLoop<gateway::ShardsClient>& shards);
 
   // The brokers have announced themselves. Until then, requests for routes wait: clients use a route for half a
   // minute, also one that lacks a shard. Any thread.
@@ -33,6 +34,16 @@ class ClassicRegistry {
   void Stop();
 
  private:
+  // The handlers of one loop, and the lines of its clients.
+  struct Part {
+    Part(ClassicRegistry& all, common::EventLoop& loop, index::DefinitionStore& definitions,
+         gateway::ShardsClient& leaders);
+    classic::CallTable calls;
+    gateway::ClassicClients passed;
+    gateway::ClassicShards shards;
+    classic::CallTable::Handler routes;
+  };
+
   // Where each shard is for this client.
   std::map<std::string, std::string> BrokersFor(const classic::Session& session) const;
   // Answers once the registry is ready, or refuses at `until`, which is steady time.
@@ -44,11 +55,9 @@ class ClassicRegistry {
   const absl::Duration started_;
   std::atomic<bool> is_ready_ = false;
   const std::unique_ptr<registry::ShardDirectory> directory_;
-  gateway::ClassicClients passed_;
-  gateway::ClassicShards shards_;
-  classic::CallTable::Handler routes_;
-  classic::CallTable calls_;
+  const std::shared_ptr<classic::SharedBounds> bounds_;
   classic::Server server_;
+  const common::PerLoop<Part> parts_;
 };
 
 }  // namespace fulmar

@@ -65,27 +65,27 @@ ClientRow RowOfTelemetry(const common::CallContext& call, const Settings& settin
 
 // The protocol counts RocketMQ's releases and their snapshots, with ten of each digit; 4.0.0 is 213. Only in Java is
 // that the client's own version.
-std::string VersionOfClassic(const classic::Session& session) {
+std::string VersionOfClassic(const classic::Contact& client) {
   constexpr int32_t kBeforeFour = 212;
-  const int32_t release = (session.version() - kBeforeFour) / 2;
-  if (session.version() < kBeforeFour) return absl::StrCat("protocol ", session.version());
-  return absl::StrCat(session.language() == classic::kJava ? "" : "protocol ", 4 + release / 100, ".",
-                      release / 10 % 10, ".", release % 10);
+  const int32_t release = (client.version() - kBeforeFour) / 2;
+  if (client.version() < kBeforeFour) return absl::StrCat("protocol ", client.version());
+  return absl::StrCat(client.language() == classic::kJava ? "" : "protocol ", 4 + release / 100, ".", release / 10 % 10,
+                      ".", release % 10);
 }
 
-ClientRow RowOfSession(const classic::Session& session) {
+ClientRow RowOfClassic(const classic::Contact& client) {
   ClientRow row;
-  row.set_id(ClientText(session.client_id()));
+  row.set_id(ClientText(client.client_id()));
   row.set_classic(true);
-  row.set_language(std::string(classic::NameOf(session.language())));
-  row.set_version(VersionOfClassic(session));
-  row.add_addresses(session.peer().ToText());
-  AddUser(session.caller(), row);
-  for (const std::string& group : session.heartbeat().producer_groups) {
+  row.set_language(std::string(classic::NameOf(client.language())));
+  row.set_version(VersionOfClassic(client));
+  row.add_addresses(client.peer().ToText());
+  AddUser(client.caller(), row);
+  for (const std::string& group : client.heartbeat().producer_groups) {
     if (group != "CLIENT_INNER_PRODUCER") row.add_producer_groups(ClientText(group));  // every Java client has that
   }
   row.set_produces(!row.producer_groups().empty());
-  for (const classic::ConsumerGroup& group : session.heartbeat().consumer_groups) {
+  for (const classic::ConsumerGroup& group : client.heartbeat().consumer_groups) {
     ClientRow::Membership& membership = *row.add_memberships();
     membership.set_group(ClientText(group.name));
     membership.set_kind(group.is_broadcast ? "broadcast" : group.type == "CONSUME_ACTIVELY" ? "pull" : "push");
@@ -111,10 +111,10 @@ void ClientConnections::List(const std::string& group, index::Done<std::vector<C
       if (group.empty() || !publishes) rows.emplace_back(RowOfCall(call)).set_produces(publishes);
     });
     if (!all.loops.first().IsCurrent()) return;
-    all.classic.ForEach([&](const classic::Session& session) {
-      const auto& groups = session.heartbeat().consumer_groups;
+    all.classic.ForEach([&](const classic::Contact& client) {
+      const auto& groups = client.heartbeat().consumer_groups;
       if (group.empty() || std::ranges::find(groups, group, &classic::ConsumerGroup::name) != groups.end())
-        rows.push_back(RowOfSession(session));
+        rows.push_back(RowOfClassic(client));
     });
   };
   loops.VisitInTurn(std::vector<ClientRow>(), add_of_loop, std::move(done));
@@ -125,9 +125,9 @@ void ClientConnections::Close(const std::string& client_id, index::Done<bool> do
     had_one |= all.streams.Disconnect(client_id);
     if (!all.loops.first().IsCurrent()) return;
     had_one |= all.telemetry.Disconnect(client_id);
-    all.classic.ForEach([&](classic::Session& session) {
-      if (session.client_id() != client_id) return;
-      session.Disconnect();
+    all.classic.ForEach([&](const classic::Contact& client) {
+      if (client.client_id() != client_id) return;
+      client.Disconnect();
       had_one = true;
     });
   };

@@ -1,6 +1,7 @@
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.Semaphore;
+import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
@@ -25,8 +26,8 @@ public final class ClassicTurns implements Turn.Client, SendCallback {
   private final String topic;
   private final byte[] body;
   private final Semaphore room;
-  private final DefaultMQProducer producer;
-  private final DefaultMQPushConsumer consumer;
+  private final List<DefaultMQProducer> producers = new ArrayList<>();
+  private final List<DefaultMQPushConsumer> consumers = new ArrayList<>();
   private final List<MessageQueue> queues;
 
   private ClassicTurns(Turn turn) throws Exception {
@@ -34,28 +35,39 @@ public final class ClassicTurns implements Turn.Client, SendCallback {
     topic = turn.text("topic");
     body = turn.newBody();
     room = new Semaphore(turn.number("in_flight"));
-    producer = new DefaultMQProducer(topic);
-    consumer = new DefaultMQPushConsumer(topic);
-    for (var client : List.of(producer, consumer)) {
-      client.setNamesrvAddr(turn.text("endpoint"));
-      client.setUseTLS(!turn.text("ca").isEmpty());
-      client.setMqClientApiTimeout(TIMEOUT_MS);
+    while (producers.size() < turn.number("connections")) {
+      startProducer();
     }
-    producer.setSendMsgTimeout(TIMEOUT_MS);
-    producer.start();
+    DefaultMQProducer producer = producers.get(0);
     if (turn.text("create_at") != null) {
       producer.getDefaultMQProducerImpl().getMqClientFactory().getMQClientAPIImpl().createTopic(turn.text("create_at"),
           producer.getCreateTopicKey(), new TopicConfig(topic, Turn.QUEUES, Turn.QUEUES), TIMEOUT_MS);
     }
     queues = awaitQueues();
-    startConsumer();
+    while (consumers.size() < Math.min(producers.size(), queues.size())) {
+      startConsumer();
+    }
+  }
+
+  private <T extends ClientConfig> T configured(T client) {
+    client.setNamesrvAddr(turn.text("endpoint"));
+    client.setUseTLS(!turn.text("ca").isEmpty());
+    client.setMqClientApiTimeout(TIMEOUT_MS);
+    return client;
+  }
+
+  private void startProducer() throws MQClientException {
+    DefaultMQProducer producer = configured(new DefaultMQProducer(topic));
+    producer.setSendMsgTimeout(TIMEOUT_MS);
+    producer.start();
+    producers.add(producer);
   }
 
   // The name server learns of a new topic a little later.
   private List<MessageQueue> awaitQueues() throws Exception {
     for (long end = System.currentTimeMillis() + TIMEOUT_MS; ; Thread.sleep(50)) {
       try {
-        return producer.fetchPublishMessageQueues(topic);
+        return producers.get(0).fetchPublishMessageQueues(topic);
       } catch (MQClientException problem) {
         if (System.currentTimeMillis() > end) {
           throw problem;
@@ -65,6 +77,7 @@ public final class ClassicTurns implements Turn.Client, SendCallback {
   }
 
   private void startConsumer() throws MQClientException {
+    DefaultMQPushConsumer consumer = configured(new DefaultMQPushConsumer(topic));
     consumer.subscribe(topic, "*");
     consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
     if (turn.batch > 1) {
@@ -86,6 +99,7 @@ public final class ClassicTurns implements Turn.Client, SendCallback {
       });
     }
     consumer.start();
+    consumers.add(consumer);
   }
 
   @Override
@@ -95,6 +109,7 @@ public final class ClassicTurns implements Turn.Client, SendCallback {
       messages.add(new Message(topic, Turn.numbered(body.clone(), number)));
     }
     MessageQueue queue = queues.get(first / turn.batch % queues.size());
+    DefaultMQProducer producer = producers.get(first / turn.batch % producers.size());
     room.acquire();
     if (turn.batch == 1) {
       if (turn.number("delay_ms") > 0) {
@@ -132,8 +147,8 @@ public final class ClassicTurns implements Turn.Client, SendCallback {
 
   @Override
   public void close() {
-    consumer.shutdown();
-    producer.shutdown();
+    consumers.forEach(DefaultMQPushConsumer::shutdown);
+    producers.forEach(DefaultMQProducer::shutdown);
   }
 
   public static void main(String[] args) throws Exception {
