@@ -92,9 +92,12 @@ def check_replies(server):
 
 
 def check_order(server, name):
-    """Commits are one-way, so only the order of the connection puts the messages in theirs."""
+    """Commits are one-way, so only the order of the connection puts the messages in theirs.
+
+    These halves are not checked, because the shard lets other commits pass one whose check it is writing.
+    """
     producer, bodies = Producer(server, name, client=name).heartbeat(), [b"%d" % number for number in range(30)]
-    for number in [producer.half(name, body) for body in bodies]:
+    for number in [producer.half(name, body, CHECK_IMMUNITY_TIME_IN_SECONDS=600) for body in bodies]:
         producer.end(number, one_way=True)
     member = Member(server, name, [name], f"{name}-member", start=FIRST)
     same([one.body for one in member.consume(len(bodies), SECONDS)], bodies, name)
