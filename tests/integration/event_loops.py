@@ -5,11 +5,12 @@ import json
 import signal
 
 from classic_client import Client
-from harness import case, check, same, until
+from harness import SANITIZED, case, check, same, until
 from replicas import FAILOVER_SECONDS, Cluster
 from streams import Consumer, batch, store
 
 LOOPS = 4
+RATE = 20 if SANITIZED else 200  # fulmar-bench takes messages for lost if a server falls three seconds behind
 
 
 class ManyLoops(Cluster):
@@ -29,7 +30,7 @@ def check_loads(context, server):
     def run(number):
         """Its exit code is not judged: on a slow machine, all messages can come after the time that it measures."""
         flags = [f"--endpoint={server.endpoint}", f"--topic=t{number}", f"--group=g{number}", f"--connections={LOOPS}"]
-        flags += ["--check", "--warm-up=0s", "--duration=2s", "--rate=200", "--batch=10", *loads[number]]
+        flags += ["--check", "--warm-up=0s", "--duration=2s", f"--rate={RATE}", "--batch=10", *loads[number]]
         done = context.run_program("fulmar-bench", "--output=json", "end-to-end", *flags, seconds=120)
         check(done.stdout, done.stderr)
         return json.loads(done.stdout)
