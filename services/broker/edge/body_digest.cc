@@ -59,10 +59,10 @@ uint32_t Crc32Of(std::string_view body) {
 }  // namespace
 
 size_t WriteMd5ToCome(wire::Builder& system) {
-  system.Message(4, [&] {
-    system.Number(1, kMd5);
-    system.Bytes(2, kMd5ToCome);
-  });
+  constexpr size_t kDigestBytes = 2 + 2 + kMd5ToCome.size();
+  char* at = wire::PutHead(system.Room(2 + kDigestBytes), 4, kDigestBytes);
+  at = wire::PutHead(wire::PutNumber(at, 1, kMd5), 2, kMd5ToCome.size());
+  system.EndAt(wire::PutBytes(at, kMd5ToCome));
   return system.size() - kMd5ToCome.size();
 }
 
@@ -80,7 +80,7 @@ BodyDigester::BodyDigester(BodyDigester&&) noexcept = default;
 
 std::string BodyDigester::Md5(std::string_view body) { return Digest(contexts_->context.get(), contexts_->md5.get(), body); }
 
-void BodyDigester::Add(NewRecord& record) {
+[[gnu::flatten]] void BodyDigester::Add(NewRecord& record) {
   if (!record.lacks_md5()) return;
   jobs_.emplace_back().text = record.body();
   digits_.push_back(record.md5_digits());

@@ -81,7 +81,7 @@ class DeliveryWriter {
   };
 
   // Returns how many of the bytes in `shared_` are the topic.
-  size_t Encode(const Shared& shared) {
+  [[gnu::noinline]] size_t Encode(const Shared& shared) {
     encoded_ = shared;
     shared_.Clear();
     if (!target_.topic.empty()) {
@@ -107,15 +107,16 @@ class DeliveryWriter {
   }
 
   void WriteHead(uint32_t field, Builder& out) const {
-    out.Head(field, message_bytes_);
-    out.Raw(topic_);
-    out.Raw(parts_.user);
-    out.Head(kSystem, system_bytes_);
-    out.Raw(parts_.system);
-    out.Raw(shared_system_);
-    out.BytesIfSet(kHandle, handle_);
-    out.Number(kOffset, message_->offset);
-    out.Head(kBody, parts_.body.size());
+    using ::fulmar::wire::PutBytes, ::fulmar::wire::PutHead, ::fulmar::wire::PutNumber;
+    char* at = PutHead(out.Room(BytesAsField(message_bytes_) - parts_.body.size()), field, message_bytes_);
+    at = PutBytes(at, topic_);
+    at = PutBytes(at, parts_.user);
+    at = PutHead(at, kSystem, system_bytes_);
+    at = PutBytes(at, parts_.system);
+    at = PutBytes(at, shared_system_);
+    if (!handle_.empty()) at = PutBytes(PutHead(at, kHandle, handle_.size()), handle_);
+    at = PutNumber(at, kOffset, message_->offset);
+    out.EndAt(PutHead(at, kBody, parts_.body.size()));
   }
 
   const DeliveryTarget& target_;
@@ -208,8 +209,8 @@ ReceiveAnswer EncodeReceiveAnswer(const absl::Status& status, std::span<const De
   return answer;
 }
 
-void WriteBatchMessages(uint32_t field, std::span<const Delivered> messages, std::string_view name_space,
-                        ::fulmar::wire::Builder& out) {
+[[gnu::flatten]] void WriteBatchMessages(uint32_t field, std::span<const Delivered> messages,
+                                         std::string_view name_space, ::fulmar::wire::Builder& out) {
   const DeliveryTarget target{.name_space = std::string(name_space), .topic = {}, .store_host = {}};
   DeliveryWriter writer(target);
   for (size_t i = 0; i < messages.size(); ++i) {

@@ -51,6 +51,7 @@ class Md5Schedule {
     Md5Job& job = waiting_.front();
     waiting_ = waiting_.subspan(1);
     lanes_[i] = {.job = &job, .blocks = job.text.size() / kMd5BlockBytes};
+#pragma GCC unroll 4
     for (size_t word = 0; word < 4; ++word) state_.words[word][i] = kFirstMd5Words[word];
     state_.next[i] = job.text.data();
     if (lanes_[i].blocks == 0) BeginTail(i);
@@ -77,6 +78,7 @@ class Md5Schedule {
     lane.blocks -= blocks;
     if (lane.blocks > 0) return;
     if (!lane.is_in_tail) return BeginTail(i);
+#pragma GCC unroll 4
     for (size_t word = 0; word < 4; ++word) std::memcpy(&lane.job->digest[4 * word], &state_.words[word][i], 4);
     TakeJob(i);
   }

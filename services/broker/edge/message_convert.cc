@@ -52,7 +52,7 @@ absl::Status CheckProperties(const wire::MessageFields& message, const MessageLi
 }
 
 // Limits of years are easier to read so.
-std::string InDays(absl::Duration duration) {
+[[gnu::noinline]] std::string InDays(absl::Duration duration) {
   if (duration < absl::Hours(48) || duration % absl::Hours(24) != absl::ZeroDuration()) return absl::FormatDuration(duration);
   return absl::StrCat(duration / absl::Hours(24), " days");
 }
@@ -71,7 +71,7 @@ absl::Status CheckTimes(const wire::MessageFields& message, const MessageLimits&
   return absl::OkStatus();
 }
 
-absl::Status CheckMessage(const wire::MessageFields& message, const MessageLimits& limits, absl::Time now) {
+[[gnu::flatten]] absl::Status CheckMessage(const wire::MessageFields& message, const MessageLimits& limits, absl::Time now) {
   FULMAR_RETURN_IF_ERROR(CheckBody(message.body, limits));
   FULMAR_RETURN_IF_ERROR(CheckProperties(message, limits));
   FULMAR_RETURN_IF_ERROR(CheckMessageId(message.message_id, limits.max_message_id_bytes));
@@ -157,7 +157,7 @@ void FillNewMessage(const wire::MessageFields& message, uint8_t type, int64_t no
   out.group_hash = view.group_hash;
 }
 
-std::vector<NewMessage> ToNewMessages(const wire::SendRequest& request, uint8_t type, absl::Time now, const common::SharedBytes& bytes) {
+[[gnu::flatten]] std::vector<NewMessage> ToNewMessages(const wire::SendRequest& request, uint8_t type, absl::Time now, const common::SharedBytes& bytes) {
   size_t body_bytes = 0;
   for (const wire::MessageFields& message : request.messages) body_bytes += message.body.size();
   NewRecords records({.messages = request.messages.size(), .body_bytes = body_bytes}, bytes);

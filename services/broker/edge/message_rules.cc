@@ -1,5 +1,6 @@
 #include "services/broker/edge/message_rules.h"
 
+#include <algorithm>
 #include <cstdint>
 
 #include "absl/container/flat_hash_set.h"
@@ -13,6 +14,7 @@ namespace fulmar::broker {
 bool HasControlCharacter(std::string_view text) {
   for (size_t i = 0; i < text.size(); ++i) {
     const auto byte = static_cast<uint8_t>(text[i]);
+    if (byte >= 0x20 && byte < 0x7f) [[likely]] continue;
     if (byte < 0x20 || byte == 0x7f) return true;
     // U+0080..U+009F is C2 80..9F.
     if (byte == 0xc2 && i + 1 < text.size() && static_cast<uint8_t>(text[i + 1]) < 0xa0) return true;
@@ -20,7 +22,9 @@ bool HasControlCharacter(std::string_view text) {
   return false;
 }
 
-bool IsBlank(std::string_view text) { return absl::StripAsciiWhitespace(text).empty(); }
+bool IsBlank(std::string_view text) {
+  return std::ranges::all_of(text, [](unsigned char c) { return absl::ascii_isspace(c); });
+}
 
 bool IsReservedPropertyKey(std::string_view key) {
   static const auto& reserved = *new absl::flat_hash_set<std::string_view>{

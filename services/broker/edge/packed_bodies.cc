@@ -65,6 +65,7 @@ bool IsMarkedAsPacked(std::string_view system) {
 // Null: the client can read the body as it is.
 const BodyPacking* PackingBeyond(v2edge::Unpacks client, const MessageParts& message) {
   if (message.body.empty()) return nullptr;
+#pragma GCC unroll 4
   for (const BodyPacking& packing : kBodyPackings) {
     if (message.body.front() != packing.first_bytes.front()) continue;
     if (packing.needs > client && message.body.starts_with(packing.first_bytes))

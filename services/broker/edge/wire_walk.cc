@@ -1,6 +1,7 @@
 #include "services/broker/edge/wire_walk.h"
 
 #include <cstring>
+#include <type_traits>
 #include <utility>
 
 namespace fulmar::broker::wire {
@@ -56,6 +57,19 @@ void Sub(Reader& in, std::optional<Out>& out) {  // parts of one sub-message mer
   Sub<kParse>(in, *out);
 }
 
+constexpr uint8_t NumberTag(int field) { return static_cast<uint8_t>(field << 3); }
+constexpr uint8_t BytesTag(int field) { return NumberTag(field) | static_cast<uint8_t>(WireType::kBytes); }
+
+// Calls `take(in, field)` for each field. Encoders write fields in the order of their numbers, so it tries the usual tags in turn first. For
+// these, `field` is a constant, and nothing is left to decode or to choose. Any other order only takes longer.
+template <uint8_t... kUsualTags, class Take>
+bool ParseFields(std::string_view bytes, Take take) {
+  Reader in(bytes);
+  ((in.NextIf(kUsualTags) ? take(in, std::integral_constant<uint32_t, (kUsualTags >> 3)>()) : void()), ...);
+  while (in.Next()) take(in, in.field());
+  return in.ok();
+}
+
 bool ParseResource(std::string_view bytes, ResourceView& out) {
   Reader in(bytes);
   while (in.Next()) {
@@ -65,13 +79,11 @@ bool ParseResource(std::string_view bytes, ResourceView& out) {
   return in.ok();
 }
 
-bool ParseTime(std::string_view bytes, TimeView& out) {
-  Reader in(bytes);
-  while (in.Next()) {
-    if (in.field() == 1) Number(in, out.seconds);
-    if (in.field() == 2) Number(in, out.nanos);
-  }
-  return in.ok();
+[[gnu::flatten, gnu::noinline]] bool ParseTime(std::string_view bytes, TimeView& out) {
+  return ParseFields<NumberTag(1), NumberTag(2)>(bytes, [&out](Reader& in, auto field) {
+    if (field == 1) Number(in, out.seconds);
+    if (field == 2) Number(in, out.nanos);
+  });
 }
 
 bool ParseDigest(std::string_view bytes, DigestView& out) {
@@ -84,18 +96,15 @@ bool ParseDigest(std::string_view bytes, DigestView& out) {
 }
 
 bool ParseProperty(std::string_view bytes, PropertyView& out) {
-  Reader in(bytes);
-  while (in.Next()) {
-    if (in.field() == 1) Text(in, out.key);
-    if (in.field() == 2) Text(in, out.value);
-  }
-  return in.ok();
+  return ParseFields<BytesTag(1), BytesTag(2)>(bytes, [&out](Reader& in, auto field) {
+    if (field == 1) Text(in, out.key);
+    if (field == 2) Text(in, out.value);
+  });
 }
 
-bool ParseSystemProperties(std::string_view bytes, MessageFields& out) {
-  Reader in(bytes);
-  while (in.Next()) {
-    switch (in.field()) {
+[[gnu::flatten, gnu::noinline]] bool ParseSystemProperties(std::string_view bytes, MessageFields& out) {
+  return ParseFields<BytesTag(1), BytesTag(2), BytesTag(3), BytesTag(4), NumberTag(5), NumberTag(6), BytesTag(7), BytesTag(8)>(bytes, [&out](Reader& in, auto field) {
+    switch (field) {
       case 1: Text(in, out.tag); break;
       case 2: Text(in, out.keys, kMaxKeys); break;
       case 3: Text(in, out.message_id); break;
@@ -112,15 +121,13 @@ bool ParseSystemProperties(std::string_view bytes, MessageFields& out) {
       case 22: Number(in, out.priority); break;
       default: break;
     }
-  }
-  return in.ok();
+  });
 }
 
 bool ParseMessage(std::string_view bytes, MessageFields& out) {
-  Reader in(bytes);
-  while (in.Next()) {
-    if (!in.Is(WireType::kBytes)) continue;
-    switch (in.field()) {
+  return ParseFields<BytesTag(1), BytesTag(3), BytesTag(4)>(bytes, [&out](Reader& in, auto field) {
+    if (!in.Is(WireType::kBytes)) return;
+    switch (field) {
       case 1: Sub<ParseResource>(in, out.topic); break;
       case 2:
         if (out.properties.size() <= kMaxProperties) Sub<ParseProperty>(in, out.properties.emplace_back());
@@ -129,8 +136,7 @@ bool ParseMessage(std::string_view bytes, MessageFields& out) {
       case 4: out.body = in.bytes(); break;
       default: break;
     }
-  }
-  return in.ok();
+  });
 }
 
 bool ParseFilter(std::string_view bytes, ReceiveRequest& out) {

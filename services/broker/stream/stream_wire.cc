@@ -28,7 +28,7 @@ bool ContinuesRun(const SendOutcome& before, const SendOutcome& next) {
                            : next.queue == before.queue && next.offset == before.offset + before.count;
 }
 
-void WriteOffsetRuns(const std::vector<SendOutcome>& outcomes, Writer& write) {
+[[gnu::flatten]] void WriteOffsetRuns(const std::vector<SendOutcome>& outcomes, wire::Builder& write) {
   for (size_t first = 0, end = 1; first < outcomes.size(); first = end++) {
     int64_t count = outcomes[first].count;
     while (end < outcomes.size() && ContinuesRun(outcomes[end - 1], outcomes[end])) count += outcomes[end++].count;
@@ -95,19 +95,19 @@ absl::Status ErrorOfBatch(uint64_t sequence, const absl::Status& error) {
 
 std::string EncodePublished(uint64_t sequence, std::string_view shard, const std::vector<SendOutcome>& outcomes) {
   using Response = stream::v1::PublishResponse;
-  std::string out;
-  Writer write(out);
+  constexpr size_t kUsualHeadBytes = 64, kUsualRunBytes = 12;
+  wire::Builder write(kUsualHeadBytes + outcomes.size() * kUsualRunBytes);
   write.NumberIfSet(Response::kSequenceFieldNumber, static_cast<int64_t>(sequence));
   write.Bytes(Response::kShardFieldNumber, shard);
   if (outcomes.front().recall_handle.empty() && outcomes.front().transaction_id.empty()) {
     WriteOffsetRuns(outcomes, write);
-    return out;
+    return std::move(write).Take();
   }
   for (const SendOutcome& outcome : outcomes) {
     write.BytesIfSet(Response::kRecallHandlesFieldNumber, outcome.recall_handle);
     write.BytesIfSet(Response::kTransactionIdsFieldNumber, outcome.transaction_id);
   }
-  return out;
+  return std::move(write).Take();
 }
 
 absl::Status ReadConsumeRequest(std::string_view bytes, bool is_first, stream::v1::ConsumeRequest& request) {

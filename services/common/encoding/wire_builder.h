@@ -15,6 +15,23 @@
 
 namespace fulmar::wire {
 
+// These write at a place that has room, and return where they have ended.
+[[gnu::always_inline]] inline char* PutVarint(char* at, uint64_t value) {
+  for (; value >= 0x80; value >>= 7) *at++ = static_cast<char>(value | 0x80);
+  *at++ = static_cast<char>(value);
+  return at;
+}
+[[gnu::always_inline]] inline char* PutNumber(char* at, uint32_t field, int64_t value) {
+  return PutVarint(PutVarint(at, field << 3), static_cast<uint64_t>(value));
+}
+[[gnu::always_inline]] inline char* PutHead(char* at, uint32_t field, size_t bytes) {
+  return PutVarint(PutVarint(at, field << 3 | 2), bytes);
+}
+[[gnu::always_inline]] inline char* PutBytes(char* at, std::string_view bytes) {
+  if (!bytes.empty()) std::memcpy(at, bytes.data(), bytes.size());
+  return at + bytes.size();
+}
+
 // Writes the same bytes as Writer, for code that runs for each message. It owns its buffer, so a field costs one check
 // for room and a few stores through a pointer. The buffer grows when it must, and is never filled with zeros.
 class Builder {
@@ -48,11 +65,18 @@ class Builder {
     return {std::move(buffer_), bytes};
   }
 
+  // For several fields with one check: the caller puts at most so many bytes at the result, and then calls EndAt().
+  [[gnu::always_inline]] char* Room(size_t bytes) {
+    if (room_ - size_ < bytes) Grow(bytes);
+    return buffer_.get() + size_;
+  }
+  void EndAt(const char* end) { size_ = static_cast<size_t>(end - buffer_.get()); }
+
   // Bytes that are encoded already.
   [[gnu::always_inline]] void Raw(std::string_view bytes) { EndAt(PutBytes(Room(bytes.size()), bytes)); }
   void Varint(uint64_t value) { EndAt(PutVarint(Room(kMostHeadBytes), value)); }
   [[gnu::always_inline]] void Number(uint32_t field, int64_t value) {
-    EndAt(PutVarint(PutVarint(Room(kMostHeadBytes), field << 3), static_cast<uint64_t>(value)));
+    EndAt(PutNumber(Room(kMostHeadBytes), field, value));
   }
   [[gnu::always_inline]] void NumberIfSet(uint32_t field, int64_t value) {
     if (value != 0) Number(field, value);
@@ -90,21 +114,6 @@ class Builder {
  private:
   static constexpr size_t kMostHeadBytes = 5 + 10;  // a tag and a varint
 
-  [[gnu::always_inline]] static char* PutVarint(char* at, uint64_t value) {
-    for (; value >= 0x80; value >>= 7) *at++ = static_cast<char>(value | 0x80);
-    *at++ = static_cast<char>(value);
-    return at;
-  }
-  [[gnu::always_inline]] static char* PutHead(char* at, uint32_t field, size_t bytes) {
-    return PutVarint(PutVarint(at, field << 3 | 2), bytes);
-  }
-  static char* PutBytes(char* at, std::string_view bytes) { return std::copy(bytes.begin(), bytes.end(), at); }
-
-  [[gnu::always_inline]] char* Room(size_t bytes) {
-    if (room_ - size_ < bytes) Grow(bytes);
-    return buffer_.get() + size_;
-  }
-  void EndAt(const char* end) { size_ = static_cast<size_t>(end - buffer_.get()); }
   [[gnu::noinline]] void Grow(size_t bytes) {
     room_ = std::max(size_ + bytes, 2 * room_);
     std::shared_ptr<char[]> larger = std::make_shared_for_overwrite<char[]>(room_);

@@ -17,6 +17,8 @@ class Reader {
 
   // To the next field; false at the end and on damage.
   bool Next() { return at_ != end_ && (NextShort() || NextRare()); }
+  // As Next(), but only to a field that has this one byte as its tag. False: nothing was read, and Next() may still find such a field.
+  bool NextIf(uint8_t tag) { return end_ - at_ >= 2 && static_cast<uint8_t>(*at_) == tag && ReadShort(tag, at_ + 1); }
   bool ok() const { return ok_; }
 
   uint32_t field() const { return field_; }
@@ -28,13 +30,20 @@ class Reader {
   void Fail() { ok_ = false; at_ = end_; }
 
  private:
-  // Most fields have one byte of tag, and a length or value below 2^35. False: this one is different, and nothing was read.
+  // Most fields have one or two bytes of tag, and a length or value below 2^35. False: this one is different, and nothing was read.
   bool NextShort() {
     if (end_ - at_ < 2) return false;
-    const auto tag = static_cast<uint8_t>(at_[0]);
-    if (tag >= 0x80 || tag >> 3 == 0) return false;
-    const char* at = at_ + 2;
-    auto byte = static_cast<uint8_t>(at_[1]);
+    const char* at = at_;
+    uint32_t tag = static_cast<uint8_t>(*at++);
+    if (tag >= 0x80) {
+      tag = (tag & 0x7f) | uint32_t{static_cast<uint8_t>(*at++)} << 7;
+      if (tag >= 1 << 14 || at == end_) return false;
+    }
+    return tag >> 3 != 0 && ReadShort(tag, at);
+  }
+  // The field's length or value begins at `at`, which is not the end.
+  [[gnu::always_inline]] bool ReadShort(uint32_t tag, const char* at) {
+    auto byte = static_cast<uint8_t>(*at++);
     uint64_t value = byte & 0x7f;
     for (int shift = 7; byte >= 0x80; shift += 7) {
       if (at == end_ || shift == 35) return false;
