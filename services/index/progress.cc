@@ -130,11 +130,21 @@ bool FitsBelow(int64_t cursor, const SavedLine& line) {
          line.messages >= std::ssize(line.offsets) && line.messages <= cursor - line.offsets.front();
 }
 
-// Whether the message is as the one before it, with the next offset: so are most messages of one answer.
-bool ContinuesAnswer(const InFlight& before, const InFlight& message) {
-  InFlight next = before;
-  next.offset = Sum(before.offset, 1);
-  return next == message;
+// How many of the messages after `first` are as the one before them, with the next offset. So are most messages of one answer.
+size_t CountFollowers(const std::vector<InFlight>& in_flight, size_t first) {
+  InFlight next = in_flight[first];
+  size_t end = first + 1;
+  for (; end < in_flight.size(); ++end) {
+    next.offset = Sum(next.offset, 1);
+    if (in_flight[end] != next) break;
+  }
+  return end - first - 1;
+}
+
+// Appends the bytes from `begin` on so many more times.
+void RepeatEnd(size_t begin, size_t times, std::string& bytes) {
+  const size_t end = bytes.size() + times * (bytes.size() - begin);
+  while (bytes.size() < end) bytes.append(bytes, begin, end - bytes.size());
 }
 
 auto QueueOf(const QueueProgress& progress) { return std::tie(progress.group, progress.topic_id, progress.queue, progress.instance); }
@@ -247,16 +257,9 @@ std::string Encode(const QueueProgress& progress) {
   offset = progress.ordered ? 0 : progress.cursor;
   int64_t time = 0;
   uint64_t batch = 0;
-  size_t in_answer = 0, last_at = 0, last_bytes = 0;
   for (size_t i = 0; i < progress.in_flight.size(); ++i) {
     const InFlight& message = progress.in_flight[i];
-    in_answer = i > 0 && ContinuesAnswer(progress.in_flight[i - 1], message) ? in_answer + 1 : 0;
-    if (in_answer >= 2) {  // the same differences give the same bytes
-      bytes.append(bytes, last_at, last_bytes);
-      offset = message.offset;
-      continue;
-    }
-    last_at = bytes.size();
+    const size_t begin = bytes.size();
     const bool same_batch = message.batch != 0 && message.batch == batch, new_batch = message.batch != 0 && !same_batch;
     writer.Varint(Difference(message.offset, offset));
     writer.Varint(static_cast<uint32_t>(message.attempt));
@@ -267,9 +270,13 @@ std::string Encode(const QueueProgress& progress) {
     writer.SignedVarint(static_cast<int64_t>(Difference(micros, time)));
     writer.Varint(static_cast<uint64_t>(std::max<int64_t>(0, absl::ToInt64Milliseconds(message.given))));
     if (new_batch) writer.U64(batch = message.batch);
-    offset = message.offset;
+    if (Difference(message.offset, offset) == 1 && micros == time && !new_batch) {  // The same differences give the same bytes.
+      const size_t followers = CountFollowers(progress.in_flight, i);
+      RepeatEnd(begin, followers, bytes);
+      i += followers;
+    }
+    offset = progress.in_flight[i].offset;
     time = micros;
-    last_bytes = bytes.size() - last_at;
   }
   if (progress.ordered || progress.changes_since != 0) {
     writer.Varint(progress.open.size());
@@ -357,12 +364,15 @@ absl::StatusOr<QueueProgress> DecodeProgress(std::string_view bytes) {
   offset = progress.ordered ? 0 : progress.cursor;
   int64_t time = 0;
   uint64_t batch = 0;
-  for (size_t i = 0; i < in_flight && reader.ok(); ++i) {
-    offset = Sum(offset, reader.Varint());
+  while (progress.in_flight.size() < in_flight && reader.ok()) {
+    std::string_view encoded = reader.rest();
+    const uint64_t step = reader.Varint();
+    offset = Sum(offset, step);
     const uint64_t attempt = reader.Varint();
     const uint8_t message_flags = reader.U8();
     if (attempt > INT32_MAX || (message_flags & ~kKnownOfMessage[format]) != 0) reader.Fail();
-    time = Sum(time, static_cast<uint64_t>(reader.SignedVarint()));
+    const int64_t later = reader.SignedVarint();
+    time = Sum(time, static_cast<uint64_t>(later));
     const uint64_t given_ms = format >= 2 ? reader.Varint() : 0;
     if (given_ms > static_cast<uint64_t>(INT64_MAX)) reader.Fail();
     if ((message_flags & kBatch) != 0) batch = reader.U64();
@@ -375,6 +385,11 @@ absl::StatusOr<QueueProgress> DecodeProgress(std::string_view bytes) {
                                   .acknowledged = (message_flags & kAcknowledged) != 0,
                                   .batch = (message_flags & (kBatch | kSameBatch)) != 0 ? batch : 0,
                                   .outcome = static_cast<Outcome>(message_flags >> kOutcomeShift)});
+    encoded.remove_suffix(reader.rest().size());
+    while (later == 0 && progress.in_flight.size() < in_flight && reader.ok() && reader.SkipIf(encoded)) {  // The rest of its answer.
+      progress.in_flight.push_back(progress.in_flight.back());
+      progress.in_flight.back().offset = offset = Sum(offset, step);
+    }
   }
   if (progress.ordered || progress.changes_since != 0) {
     const size_t open = reader.Count(1);

@@ -162,6 +162,19 @@ TEST(ProgressTest, DecodesToWhatWasEncoded) {
   EXPECT_EQ(DecodeProgress(Encode(deleted)).value(), deleted);
 }
 
+// Equal differences give equal bytes, which are written and read as one.
+TEST(ProgressTest, MessagesAtEqualDistancesKeepTheirOwnOffsetsAndTimes) {
+  for (const int64_t step : {1, 3}) {
+    for (const int64_t later_ms : {0, 5}) {
+      QueueProgress progress;
+      for (int64_t i = 1; i < 40; ++i) {
+        progress.in_flight.push_back({.offset = i * step, .attempt = 1, .invisible_until = absl::FromUnixMillis(i * later_ms), .batch = static_cast<uint64_t>(i / 20)});
+        EXPECT_EQ(DecodeProgress(Encode(progress)).value(), progress);
+      }
+    }
+  }
+}
+
 TEST(ProgressTest, ExtremeNumbersSurvive) {
   QueueProgress progress{.group = std::string(200, 'g'),
                          .topic_id = std::numeric_limits<uint32_t>::max(),

@@ -178,7 +178,7 @@ absl::StatusOr<std::vector<GroupIndex::Member>> GroupIndex::DecodeRow(std::strin
   return members;
 }
 
-std::string GroupIndex::EncodeRow(const std::vector<Member>& members, int64_t block_begin) {
+[[gnu::flatten]] std::string GroupIndex::EncodeRow(const std::vector<Member>& members, int64_t block_begin) {
   std::string row;
   row.reserve(members.size() * (kGroupHeadBytes + 2));
   for (auto member = members.begin(); member != members.end();) {

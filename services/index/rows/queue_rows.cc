@@ -21,7 +21,7 @@ uint64_t BitsOf(int64_t number) { return static_cast<uint64_t>(number); }
 uint64_t EndOfBody(const QueueEntry& entry) { return BitsOf(entry.position.value) + entry.length; }
 
 // Turns `entry` and `gap` into those of the next offset.
-void ReadNextOfRun(ByteReader& in, QueueEntry& entry, uint64_t& gap) {
+[[gnu::flatten]] void ReadNextOfRun(ByteReader& in, QueueEntry& entry, uint64_t& gap) {
   const uint8_t flags = in.U8();
   ++entry.offset;
   if ((flags & kNewGap) != 0) gap = in.Varint();
@@ -90,7 +90,7 @@ void RowPacker::Add(QueueId queue, const QueueEntry& entry) {
   ++count_;
 }
 
-void RowPacker::EndRow() {
+[[gnu::noinline]] void RowPacker::EndRow() {
   if (count_ == 1) {
     batch_.Put(QueueEntryKey(queue_, last_.offset), EncodeQueueEntry(last_));
   } else if (count_ > 1) {
@@ -100,7 +100,7 @@ void RowPacker::EndRow() {
   count_ = 0;
 }
 
-void RowPacker::BeginRun() {
+[[gnu::noinline]] void RowPacker::BeginRun() {
   run_.clear();
   run_.reserve(4 * kMaxRunEntries);  // usually enough
   ByteWriter out(run_);

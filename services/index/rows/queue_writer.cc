@@ -9,12 +9,15 @@
 
 namespace fulmar::index {
 
-void QueueWriter::Append(QueueId queue, const QueueEntry& entry) {
-  if (stretches_.empty() || stretches_.back().queue != queue || stretches_.back().end != appended_.size()) {
-    stretches_.push_back({queue, appended_.size(), appended_.size()});
+[[gnu::flatten]] void QueueWriter::Append(QueueId queue, const QueueEntry& entry) {
+  const size_t at = appended_.size();
+  appended_.push_back({entry});
+  const auto chain = std::ranges::lower_bound(chains_, queue, {}, &Chain::queue);
+  if (chain == chains_.end() || chain->queue != queue) {
+    chains_.insert(chain, {queue, at, at});
+  } else {
+    appended_[std::exchange(chain->last, at)].next = at;
   }
-  appended_.push_back(entry);
-  ++stretches_.back().end;
 }
 
 void QueueWriter::Replace(QueueId queue, const QueueEntry& entry) { edits_[queue][entry.offset] = {entry, false}; }
@@ -22,7 +25,7 @@ void QueueWriter::Replace(QueueId queue, const QueueEntry& entry) { edits_[queue
 void QueueWriter::Forget(QueueId queue, const QueueEntry& entry) { edits_[queue][entry.offset] = {entry, true}; }
 
 void QueueWriter::Remove(QueueId queue) {
-  std::erase_if(stretches_, [queue](const Stretch& stretch) { return stretch.queue == queue; });
+  std::erase_if(chains_, [queue](const Chain& chain) { return chain.queue == queue; });
   edits_.erase(queue);
   removed_.insert(queue);
   QueueIndex::Remove(batch_, queue);
@@ -41,8 +44,8 @@ absl::Status QueueWriter::CloseBlocks(QueueId queue, int64_t old_end, int64_t ne
     members.reserve(stored.size());
     for (const QueueEntry& entry : stored) add(entry);
   }
-  for (const Stretch& stretch : stretches_) {
-    for (size_t i = stretch.begin; stretch.queue == queue && i < stretch.end; ++i) add(appended_[i]);
+  for (const Chain& chain : chains_) {
+    for (size_t i = chain.first; chain.queue == queue && i != kNoLink; i = appended_[i].next) add(appended_[i].entry);
   }
   groups_.PutBlocks(batch_, queue, members);
   return absl::OkStatus();
@@ -60,7 +63,7 @@ absl::Status QueueWriter::Finish(uint32_t format) {
     status.Update(EditGroupRows(queue, edits, format));
   }
   appended_.clear();
-  stretches_.clear();
+  chains_.clear();
   edits_.clear();
   removed_.clear();
   return status;
@@ -74,9 +77,10 @@ bool QueueWriter::IsEdited(QueueId queue, int64_t offset) const {
 // In the order of their keys, so that each insert into the memtable finds its neighbours in the processor's cache.
 void QueueWriter::PutSingleGroupRows() {
   std::vector<std::pair<QueueId, GroupIndex::Member>> rows;
-  for (const Stretch& stretch : stretches_) {
-    for (size_t i = stretch.begin; i < stretch.end; ++i) {
-      if (appended_[i].group != 0) rows.push_back({stretch.queue, {appended_[i].group, appended_[i].offset}});
+  for (const Chain& chain : chains_) {
+    for (size_t i = chain.first; i != kNoLink; i = appended_[i].next) {
+      const QueueEntry& entry = appended_[i].entry;
+      if (entry.group != 0) rows.push_back({chain.queue, {entry.group, entry.offset}});
     }
   }
   std::sort(rows.begin(), rows.end());
@@ -95,13 +99,12 @@ absl::Status QueueWriter::EditGroupRows(QueueId queue, const Edits& edits, uint3
   return groups_.RemoveFromBlocks(batch_, queue, members);
 }
 
-void QueueWriter::PackAppended(RowPacker& packer) {
-  std::sort(stretches_.begin(), stretches_.end());
-  for (const Stretch& stretch : stretches_) {
-    const auto edits = edits_.find(stretch.queue);
-    for (size_t i = stretch.begin; i < stretch.end; ++i) {
-      const QueueEntry& entry = appended_[i];
-      if (edits == edits_.end() || !edits->second.contains(entry.offset)) packer.Add(stretch.queue, entry);
+[[gnu::flatten]] void QueueWriter::PackAppended(RowPacker& packer) {
+  for (const Chain& chain : chains_) {
+    const auto edits = edits_.find(chain.queue);
+    for (size_t i = chain.first; i != kNoLink; i = appended_[i].next) {
+      const QueueEntry& entry = appended_[i].entry;
+      if (edits == edits_.end() || !edits->second.contains(entry.offset)) packer.Add(chain.queue, entry);
     }
   }
   packer.EndRow();

@@ -42,11 +42,15 @@ class QueueWriter {
   absl::Status Finish(uint32_t format);
 
  private:
-  // A part of appended_ that belongs to one queue.
-  struct Stretch {
+  // The appended entries of each queue are linked, so that they need no sorting when the queues take turns.
+  static constexpr size_t kNoLink = SIZE_MAX;
+  struct Appended {
+    QueueEntry entry;
+    size_t next = kNoLink;
+  };
+  struct Chain {
     QueueId queue;
-    size_t begin = 0, end = 0;
-    friend auto operator<=>(const Stretch&, const Stretch&) = default;
+    size_t first = 0, last = 0;
   };
   struct Edit {
     QueueEntry entry;
@@ -64,8 +68,8 @@ class QueueWriter {
   const KvStore& kv_;
   const GroupIndex& groups_;
   KvBatch& batch_;
-  std::vector<QueueEntry> appended_;
-  std::vector<Stretch> stretches_;
+  std::vector<Appended> appended_;
+  std::vector<Chain> chains_;  // ordered by queue
   std::map<QueueId, Edits> edits_;
   std::set<QueueId> removed_;  // the store still shows their rows
 };

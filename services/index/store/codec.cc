@@ -6,7 +6,7 @@
 
 namespace fulmar::index {
 
-void ByteWriter::Varint(uint64_t value) {
+[[gnu::flatten]] void ByteWriter::Varint(uint64_t value) {
   for (; value >= 0x80; value >>= 7) U8(static_cast<uint8_t>(value | 0x80));
   U8(static_cast<uint8_t>(value));
 }
@@ -70,6 +70,7 @@ absl::Status ByteReader::Finish(std::string_view what) const {
 
 uint32_t ReadBigEndian32(std::string_view bytes) {
   uint32_t value = 0;
+#pragma GCC unroll 4
   for (int i = 0; i < 4; ++i) value = value << 8 | static_cast<uint8_t>(bytes[i]);
   return value;
 }

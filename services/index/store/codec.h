@@ -8,6 +8,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "services/common/encoding/wire_builder.h"
 
 // Little-endian bytes of values and records, big-endian numbers of keys (so that byte order is number order).
 namespace fulmar::index {
@@ -22,6 +23,14 @@ class ByteWriter {
   void I64(int64_t value) { Fixed(static_cast<uint64_t>(value)); }
   // 7 bits a byte, low ones first, like protobuf.
   void Varint(uint64_t value);
+  // The same for each of them, at the cost of one append.
+  template <class... Numbers>
+  void Varints(Numbers... numbers) {
+    char bytes[10 * sizeof...(numbers)];
+    char* end = bytes;
+    ((end = ::fulmar::wire::PutVarint(end, static_cast<uint64_t>(numbers))), ...);
+    out_.append(bytes, static_cast<size_t>(end - bytes));
+  }
   // Small numbers of either sign become short.
   void SignedVarint(int64_t value) {
     Varint((static_cast<uint64_t>(value) << 1) ^ static_cast<uint64_t>(value >> 63));
@@ -36,6 +45,7 @@ class ByteWriter {
   template <class T>
   void Fixed(T value) {
     char bytes[sizeof(T)];
+#pragma GCC unroll 8
     for (size_t i = 0; i < sizeof(T); ++i) bytes[i] = static_cast<char>(value >> (8 * i));
     out_.append(bytes, sizeof(T));
   }
@@ -58,6 +68,12 @@ class ByteReader {
   absl::Duration Duration() { return absl::Microseconds(SignedVarint()); }
   // A count of things that take at least `min_bytes` each: false input cannot make a caller reserve more than it sent.
   size_t Count(size_t min_bytes);
+  // Passes these bytes if they come next.
+  bool SkipIf(std::string_view bytes) {
+    if (!rest_.starts_with(bytes)) return false;
+    rest_.remove_prefix(bytes.size());
+    return true;
+  }
 
   bool ok() const { return ok_; }
   std::string_view rest() const { return rest_; }
@@ -73,6 +89,7 @@ class ByteReader {
       return 0;
     }
     T value = 0;
+#pragma GCC unroll 8
     for (size_t i = 0; i < sizeof(T); ++i) value |= static_cast<T>(static_cast<uint8_t>(rest_[i])) << (8 * i);
     rest_.remove_prefix(sizeof(T));
     return value;
@@ -85,11 +102,13 @@ absl::Time TimeFromMicros(int64_t micros);  // what ToUnixMicros gave, infinitie
 
 inline void AppendBigEndian32(std::string& out, uint32_t value) {
   char bytes[sizeof value];
+#pragma GCC unroll 8
   for (size_t i = 0; i < sizeof value; ++i) bytes[i] = static_cast<char>(value >> (24 - 8 * i));
   out.append(bytes, sizeof bytes);
 }
 inline void AppendBigEndian64(std::string& out, uint64_t value) {
   char bytes[sizeof value];
+#pragma GCC unroll 8
   for (size_t i = 0; i < sizeof value; ++i) bytes[i] = static_cast<char>(value >> (56 - 8 * i));
   out.append(bytes, sizeof bytes);
 }
