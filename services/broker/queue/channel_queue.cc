@@ -324,7 +324,8 @@ int64_t ChannelQueue::floor() const { return std::max(floor_, store_.Kept().begi
 
 absl::Time ChannelQueue::FirstOpenSince() const {
   if (heads_.empty()) return absl::InfinitePast();
-  return absl::FromUnixMillis(FindChannel(heads_.begin()->second)->since_ms) + store_.Times().wall_minus_steady;
+  const Channel& channel = *FindChannel(line_of_head_.at(*heads_.First()));
+  return absl::FromUnixMillis(channel.since_ms) + store_.Times().wall_minus_steady;
 }
 
 void ChannelQueue::Audit(int64_t end) const {

@@ -44,7 +44,7 @@ std::optional<int64_t> GroupQueue::NextReady() const {
   return *ready_.begin();
 }
 
-uint32_t GroupQueue::Hold(int64_t offset) {
+[[gnu::flatten]] uint32_t GroupQueue::Hold(int64_t offset) {
   if (++last_hold_ == 0) ++last_hold_;
   Flight& flight = flights_[offset];
   ClearTime(offset, flight);
@@ -64,7 +64,7 @@ void GroupQueue::CountEarlier(int64_t offset, int32_t attempts) {
   flight.attempt = std::max(flight.attempt, attempts);
 }
 
-const Flight& GroupQueue::Deliver(int64_t offset, const Delivery& delivery) {
+[[gnu::flatten]] const Flight& GroupQueue::Deliver(int64_t offset, const Delivery& delivery) {
   Flight& flight = Held(offset);
   flight.state = Flight::State::kOut;
   flight.auto_renew = delivery.auto_renew;
@@ -139,7 +139,7 @@ uint32_t GroupQueue::AcknowledgeRun(int64_t offset, uint32_t serial, uint32_t co
   for (; ended < count; ++ended) {
     const Flight* const flight = Find(offset + ended);
     if (flight == nullptr || flight->serial == 0 || flight->serial != serial + ended || !CountsAsOut(*flight) || flight->until_ms != first->until_ms) break;
-    Changed(offset + ended);
+    if (changed_ != nullptr) Changed(offset + ended);
   }
   if (ended == 0) return 0;
   tally().counts.ended[index::Outcome::kAcknowledged] += ended;
@@ -366,7 +366,7 @@ int64_t GroupQueue::MoveUp(int64_t to, index::Outcome how) {
   return lost;
 }
 
-void GroupQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& out) const {
+[[gnu::flatten]] void GroupQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& out) const {
   out.cursor = cursor_.cursor();
   out.acked = cursor_.RangesAbove();
   out.in_flight.clear();
@@ -382,7 +382,7 @@ index::InFlight GroupQueue::Saved(int64_t offset, const Flight& flight, absl::Du
   const int64_t until_ms = flight.left ? flight.until_ms - flight.given_ms : flight.until_ms;
   return {.offset = offset,
           .attempt = flight.attempt - (flight.paused || (flight.excused && CountsAsOut(flight)) ? 1 : 0),  // a report of its failure brings the number
-          .invisible_until = absl::UnixEpoch() + wall_minus_steady + absl::Milliseconds(until_ms),
+          .invisible_until = absl::FromUnixMillis(until_ms) + wall_minus_steady,
           .given = absl::Milliseconds(flight.given_ms),
           .auto_renew = flight.auto_renew,
           .waiting_retry = waiting,
@@ -484,14 +484,14 @@ void GroupQueue::SetTime(int64_t offset, Flight& flight, int64_t now_ms, int64_t
   SetReady(offset, flight);
 }
 
-void GroupQueue::SetReady(int64_t offset, Flight& flight) {
+[[gnu::noinline]] void GroupQueue::SetReady(int64_t offset, Flight& flight) {
   flight.ready = true;
   ready_.insert(offset);
   OnReady(offset, true);
 }
 
 // Takes the flight out of both sets and of the count; its state is to be set next.
-void GroupQueue::ClearTime(int64_t offset, Flight& flight) {
+[[gnu::noinline]] void GroupQueue::ClearTime(int64_t offset, Flight& flight) {
   if (CountsAsOut(flight)) --out_;
   flight.left = flight.excused = flight.paused = false;
   if (flight.ready) {

@@ -86,7 +86,7 @@ class GroupQueue {
   // Takes an offset that is not done out of the reach of others; who held it before holds it no more. The result must come with
   // Deliver(), Release() or MarkDone().
   virtual uint32_t Hold(int64_t offset);
-  bool IsHeld(int64_t offset, uint32_t hold) const {
+  [[gnu::always_inline]] bool IsHeld(int64_t offset, uint32_t hold) const {
     const Flight* flight = Find(offset);
     return flight != nullptr && flight->state == Flight::State::kHeld && flight->hold == hold;
   }
@@ -224,7 +224,7 @@ class GroupQueue {
   virtual void Audit(int64_t end) const;
 
   // ---- looking
-  const Flight* Find(int64_t offset) const { return flights_.Find(offset); }
+  [[gnu::always_inline]] const Flight* Find(int64_t offset) const { return flights_.Find(offset); }
   // In the order of their offsets.
   void ForEachFlight(absl::FunctionRef<void(int64_t offset, const Flight&)> visit) const { flights_.ForEach(visit); }
   static bool CountsAsOut(const Flight& flight) { return flight.state == Flight::State::kOut && !flight.nacked && !flight.ready; }

@@ -17,7 +17,7 @@ void GroupQueue::CheckCounts() const {
 
 void OrderedQueue::CheckCounts() const {
   GroupQueue::CheckCounts();
-  FULMAR_CHECK(heads_.size() == lines_.size(), "a message group has not exactly one next message");
+  FULMAR_CHECK(line_of_head_.size() == lines_.size(), "a message group has not exactly one next message");
   FULMAR_CHECK(lineless_ >= 0 && lineless_ <= flights(), "the messages without a message group are miscounted");
 }
 
@@ -40,7 +40,9 @@ void GroupQueue::Audit(int64_t end) const {
 void OrderedQueue::Audit(int64_t end) const {
   GroupQueue::Audit(end);
   int64_t waiting = 0, in_lines = 0;
-  for (const auto& [head, id] : heads_) {
+  heads_.ForEach([this](int64_t head) { FULMAR_CHECK(line_of_head_.contains(head), "a head has no line"); });
+  for (const auto& [head, id] : line_of_head_) {
+    FULMAR_CHECK(heads_.Has(head), "the cursor could pass the next message of a message group");
     const auto found = lines_.find(id);
     FULMAR_CHECK(found != lines_.end() && found->second.head == head, "a next message belongs to no message group");
     const Line& line = found->second;
@@ -50,9 +52,9 @@ void OrderedQueue::Audit(int64_t end) const {
     for (const int64_t offset : line.flights)
       FULMAR_CHECK(Find(offset) != nullptr && Find(offset)->group == id, "a flight is in another message group");
     const Flight* const first = Find(head);
-    FULMAR_CHECK(waiting_heads_.contains(head) == (first == nullptr) &&
-                     ready_heads_.contains(head) == (first != nullptr && first->ready),
-                 "the next message of a message group is not offered when it should be");
+    FULMAR_CHECK(
+        waiting_heads_.Has(head) == (first == nullptr) && ready_heads_.Has(head) == (first != nullptr && first->ready),
+        "the next message of a message group is not offered when it should be");
     waiting += line.behind;
     in_lines += std::ssize(line.flights);
   }

@@ -23,15 +23,17 @@ class OffsetMap {
  public:
   size_t size() const { return size_; }
 
-  const Value* Find(int64_t offset) const { return ValueAt(offset); }
-  Value* Find(int64_t offset) { return ValueAt(offset); }
+  [[gnu::always_inline]] const Value* Find(int64_t offset) const { return ValueAt(offset); }
+  [[gnu::always_inline]] Value* Find(int64_t offset) { return ValueAt(offset); }
 
   // Adds the value if it is missing.
   Value& operator[](int64_t offset) {
     if (Value* const known = Find(offset)) return *known;
     Page& page = PageOf(offset) != nullptr ? *PageOf(offset) : AddPage(offset);
+    // While pages take turns, each gets only the room that it may keep.
+    const size_t growth = changed_ == &page ? kGrowth : 2;
     WillChange(page);
-    if (page.values.size() == page.values.capacity()) Repack(page, std::min(kSlots, kGrowth * page.count));
+    if (page.values.size() == page.values.capacity()) Repack(page, std::min(kSlots, growth * page.count));
     Value& value = page.values.emplace_back();
     page.slots[SlotOf(offset)] = static_cast<uint8_t>(page.values.size());
     ++page.count;
@@ -101,7 +103,7 @@ class OffsetMap {
   static size_t SlotOf(int64_t offset) { return static_cast<size_t>(offset) % kSlots; }
   static int64_t BeginOf(int64_t offset) { return offset - static_cast<int64_t>(SlotOf(offset)); }
 
-  Page* PageOf(int64_t offset) const {
+  [[gnu::always_inline]] Page* PageOf(int64_t offset) const {
     if (BeginOf(offset) != found_begin_) Search(BeginOf(offset));
     return found_;
   }
@@ -116,7 +118,7 @@ class OffsetMap {
     return slot == 0 ? nullptr : &page->values[slot - 1];
   }
 
-  Page& AddPage(int64_t offset) {
+  [[gnu::noinline]] Page& AddPage(int64_t offset) {
     found_begin_ = BeginOf(offset);
     found_ = (pages_[found_begin_] = std::make_unique<Page>()).get();
     // After a page with many values, this one will probably fill up, too.
@@ -127,7 +129,7 @@ class OffsetMap {
     Page* const left = std::exchange(changed_, &page);
     if (left != &page && left != nullptr && left->values.capacity() > 2 * left->count) Repack(*left, left->count);
   }
-  static void Repack(Page& page, size_t room) {
+  [[gnu::noinline]] static void Repack(Page& page, size_t room) {
     std::vector<Value> values;
     values.reserve(room);
     for (uint8_t& slot : page.slots) {

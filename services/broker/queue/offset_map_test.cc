@@ -11,6 +11,7 @@
 
 #include "gtest/gtest.h"
 #include "services/broker/queue/due_times.h"
+#include "services/broker/queue/offset_set.h"
 #include "services/common/sim/test_seed.h"
 
 namespace fulmar::broker {
@@ -61,6 +62,27 @@ TEST(OffsetMapTest, AFewValuesThatStayDoNotKeepTheRoomOfTheirNeighbours) {
   }
 
   EXPECT_LE(alive.use_count(), 2 * 100 + 64);
+}
+
+TEST(OffsetSetTest, BehavesLikeAnOrderedSet) {
+  OffsetSet set;
+  std::set<int64_t> expected;
+  const auto change = [&](bool adds, int64_t offset, int) {
+    ASSERT_EQ(set.Has(offset), expected.contains(offset));
+    if (adds) {
+      set.Add(offset);
+      expected.insert(offset);
+    } else {
+      set.Erase(offset);
+      expected.erase(offset);
+    }
+  };
+  ChangeInRuns(change, [&](int64_t) {
+    std::vector<int64_t> all;
+    set.ForEach([&](int64_t offset) { all.push_back(offset); });
+    EXPECT_EQ(all, decltype(all)(expected.begin(), expected.end()));
+    EXPECT_EQ(set.First().value_or(-1), expected.empty() ? -1 : *expected.begin());
+  });
 }
 
 TEST(DueTimesTest, BehavesLikeAnOrderedSet) {

@@ -31,7 +31,7 @@ uint64_t OrderedQueue::LineOf(uint64_t group, int64_t offset) {
 std::optional<uint64_t> OrderedQueue::FindLine(int64_t offset) const {
   if (const Flight* flight = Find(offset); flight != nullptr) return flight->group;
   if (offset >= front()) return std::nullopt;
-  if (const auto head = heads_.find(offset); head != heads_.end()) return head->second;
+  if (const auto head = line_of_head_.find(offset); head != line_of_head_.end()) return head->second;
   const absl::StatusOr<uint64_t> group = groups_.GroupOf(offset);
   if (!group.ok()) return std::nullopt;
   const auto line = lines_.find(LineOf(*group, offset));
@@ -101,8 +101,8 @@ bool OrderedQueue::Follows(int64_t earlier, int64_t offset) const {
 
 bool OrderedQueue::MustWaitInQueue(int64_t head) const {
   const bool is_lineless = IsLineless(head);
-  if (!is_lineless && !lone_heads_.contains(head)) return false;
-  if (!lone_heads_.empty() && *lone_heads_.begin() < head) return true;
+  if (!is_lineless && !lone_heads_.Has(head)) return false;
+  if (lone_heads_.First().value_or(kNone) < head) return true;
   if (lineless_ == (is_lineless ? 1 : 0)) return false;
   for (auto flight = flights_.FirstFrom(0); flight && *flight < head; flight = flights_.FirstFrom(*flight + 1)) {
     if (IsLineless(*flight)) return true;
@@ -188,10 +188,10 @@ void OrderedQueue::SkipGap(int64_t begin, int64_t end) {
   MarkDone(begin, index::Outcome::kCompacted);
 }
 
-bool OrderedQueue::IsNext(int64_t offset) const { return IsLineless(offset) || IsOffered(offset) || heads_.contains(offset); }
+bool OrderedQueue::IsNext(int64_t offset) const { return IsLineless(offset) || IsOffered(offset) || heads_.Has(offset); }
 
 int64_t OrderedQueue::cursor() const {
-  const int64_t of_lines = heads_.empty() ? front() : heads_.begin()->first;
+  const int64_t of_lines = heads_.First().value_or(front());
   return lineless_ == 0 ? of_lines : std::min(of_lines, *flights_.FirstFrom(0));
 }
 
@@ -284,9 +284,9 @@ void OrderedQueue::NoteSettledAtLastLeader(int64_t offset) {
 void OrderedQueue::OnReady(int64_t offset, bool ready) {
   if (!IsNext(offset)) return;
   if (ready) {
-    ready_heads_.insert(offset);
+    ready_heads_.Add(offset);
   } else {
-    ready_heads_.erase(offset);
+    ready_heads_.Erase(offset);
   }
 }
 
@@ -343,28 +343,34 @@ void OrderedQueue::Settle(uint64_t id) {
   const int64_t head = std::min(line.waiting, line.flights.empty() ? kNone : line.flights.front());
   if (line.head != head) OnNewHead(id);
   if (line.head != kNone && line.head != head) {
-    heads_.erase(line.head);
-    ready_heads_.erase(line.head);
-    waiting_heads_.erase(line.head);
-    lone_heads_.erase(line.head);
+    line_of_head_.erase(line.head);
+    heads_.Erase(line.head);
+    ready_heads_.Erase(line.head);
+    waiting_heads_.Erase(line.head);
+    lone_heads_.Erase(line.head);
   }
   if (head == kNone) {
     lines_.erase(it);
-    if (lines_.size() < lines_.capacity() / 16) lines_.rehash(0);  // it does not shrink by itself
+    if (lines_.size() >= lines_.capacity() / 16) return;
+    lines_.rehash(0);  // They do not shrink by themselves.
+    line_of_head_.rehash(0);
     return;
   }
   const bool changed = line.head != head;
   line.head = head;
-  if (changed) heads_.insert_or_assign(heads_.end(), head, id);
-  if (changed && id == LineOf(0, head)) lone_heads_.insert(head);
+  if (changed) {
+    line_of_head_[head] = id;
+    heads_.Add(head);
+    if (id == LineOf(0, head)) lone_heads_.Add(head);
+  }
   const Flight* flight = Find(head);
   if (flight == nullptr) {
-    waiting_heads_.insert(head);
+    waiting_heads_.Add(head);
     return;
   }
-  waiting_heads_.erase(head);
+  waiting_heads_.Erase(head);
   if (!flight->ready) return;
-  ready_heads_.insert(head);
+  ready_heads_.Add(head);
   if (changed) new_heads_.push_back(head);
 }
 
@@ -373,10 +379,11 @@ void OrderedQueue::Settle(uint64_t id) {
 void OrderedQueue::ResetTo(int64_t cursor) {
   GroupQueue::ResetTo(cursor);
   lines_.clear();
-  heads_.clear();
-  ready_heads_.clear();
-  waiting_heads_.clear();
-  lone_heads_.clear();
+  line_of_head_.clear();
+  heads_.Clear();
+  ready_heads_.Clear();
+  waiting_heads_.Clear();
+  lone_heads_.Clear();
   front_is_stopped_ = false;
   new_heads_.clear();
   waiting_ = lineless_ = 0;
@@ -389,8 +396,8 @@ int64_t OrderedQueue::MoveUp(int64_t to, index::Outcome how) {
   if (to <= cursor()) return 0;
   index::Outcomes& ended = tally().counts.ended;
   int64_t lost = 0;
-  while (!heads_.empty() && heads_.begin()->first < to) {
-    const uint64_t id = heads_.begin()->second;
+  while (heads_.First().value_or(kNone) < to) {
+    const uint64_t id = line_of_head_.at(*heads_.First());
     Line& line = lines_.find(id)->second;
     if (line.waiting < to) {
       int64_t gone = 1, next = kNone;
@@ -464,10 +471,10 @@ void OrderedQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& 
     if (const std::optional<index::InFlight> saved = SavedInOrder(offset, flight, wall_minus_steady)) out.in_flight.push_back(*saved);
   });
   SaveLines(out.lines);
-  for (const auto& [head, id] : heads_) {
+  heads_.ForEach([&](int64_t head) {
     const Flight* flight = Find(head);
     if (flight == nullptr || flight->attempt == 0) out.open.push_back(head);
-  }
+  });
   if (lineless_ == 0) return;
   flights_.ForEach([&](int64_t offset, const Flight& flight) {
     if (flight.group == 0 && flight.attempt == 0) out.open.push_back(offset);
@@ -480,12 +487,13 @@ void OrderedQueue::SaveLines(std::vector<index::SavedLine>& saved) const {
   const bool are_few = std::cmp_less_equal(flights() + waiting_, max_upcoming_ * max_upcoming_);
   if (are_few && front() - cursor() <= kShortSearch) return;  // they are soon found in the index
   saved.reserve(static_cast<size_t>(lines()));
-  for (const auto& [head, id] : heads_) {
+  heads_.ForEach([&](int64_t head) {
+    const uint64_t id = line_of_head_.at(head);
     const Line& line = lines_.find(id)->second;
     saved.push_back({id, line.behind + std::ssize(line.flights), {line.flights.begin(), line.flights.end()}});
     auto& offsets = saved.back().offsets;
     if (line.waiting != kNone) offsets.insert(std::ranges::upper_bound(offsets, line.waiting), line.waiting);
-  }
+  });
   if (lineless_ == 0) return;
   flights_.ForEach([&](int64_t offset, const Flight& flight) {
     if (flight.group == 0) saved.push_back({LineOf(0, offset), 1, {offset}});
@@ -585,8 +593,8 @@ void OrderedQueue::Restore(const index::QueueProgress& progress, const RestoreTi
     waiting_ += lines_.find(id)->second.behind;
     Settle(id);
   }
-  unsettled_in_line_.reserve(heads_.size());
-  for (const auto& [head, id] : heads_) unsettled_in_line_[id] = head;
+  unsettled_in_line_.reserve(lines_.size());
+  for (const auto& [head, id] : line_of_head_) unsettled_in_line_[id] = head;
 }
 
 }  // namespace fulmar::broker

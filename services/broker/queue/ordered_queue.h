@@ -7,13 +7,12 @@
 #include <utility>
 #include <vector>
 
-#include "absl/container/btree_map.h"
-#include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "services/broker/queue/group_queue.h"
+#include "services/broker/queue/offset_set.h"
 
 namespace fulmar::broker {
 
@@ -55,9 +54,9 @@ class OrderedQueue : public GroupQueue {
 
   // ---- taking
   // The lowest head that was delivered before and whose time has come.
-  std::optional<int64_t> NextReady() const override { return First(ready_heads_); }
+  std::optional<int64_t> NextReady() const override { return ready_heads_.First(); }
   // The lowest head that was never delivered.
-  std::optional<int64_t> NextWaiting() const { return First(waiting_heads_); }
+  std::optional<int64_t> NextWaiting() const { return waiting_heads_.First(); }
   // The message behind `taken` in its group, if a receive that holds `taken` and all before it may take it, too.
   std::optional<int64_t> NextBehind(int64_t taken);
   // Whether `offset`, which is in flight, has nothing open between `earlier` of the same group and itself.
@@ -140,9 +139,6 @@ class OrderedQueue : public GroupQueue {
   };
   using Lines = absl::flat_hash_map<uint64_t, Line>;  // nothing may depend on its order
 
-  static std::optional<int64_t> First(const absl::btree_set<int64_t>& offsets) {
-    return offsets.empty() ? std::nullopt : std::optional<int64_t>(*offsets.begin());
-  }
   static uint64_t LineOf(uint64_t group, int64_t offset);
   std::optional<uint64_t> FindLine(int64_t offset) const;
   bool IsOffered(int64_t offset) const { return offset == offered_ && offset == front(); }
@@ -180,9 +176,9 @@ class OrderedQueue : public GroupQueue {
   const size_t max_upcoming_;
   Lines lines_;
   std::optional<uint64_t> followed_;  // the line of the last NextBehind(), which saves Hold() a look-up in the index
-  absl::btree_map<int64_t, uint64_t> heads_;
-  absl::btree_set<int64_t> ready_heads_, waiting_heads_;
-  absl::btree_set<int64_t> lone_heads_;  // messages without a group that have a line of their own
+  absl::flat_hash_map<int64_t, uint64_t> line_of_head_;  // nothing may depend on its order
+  OffsetSet heads_, ready_heads_, waiting_heads_;
+  OffsetSet lone_heads_;  // messages without a group that have a line of their own
   bool front_is_stopped_ = false;
   bool is_paused_ = false;
   std::vector<int64_t> new_heads_;
