@@ -375,6 +375,23 @@ TEST_F(LookupsTest, ATraceTellsWhoSentReceivedAndAcknowledged) {
   EXPECT_EQ((*events)[3].time_ms, absl::ToUnixMillis(world.clock.Now()));
 }
 
+TEST_F(LookupsTest, EachMessageIsTracedOnceAlsoIfTheQueuesOfItsBatchTakeTurns) {
+  world.options.auto_create_queues = 40;
+  world.Start();
+  std::vector<std::string> ids;
+  for (int batch = 0; batch < 2; ++batch) {
+    SendCommand command = Make(ids.emplace_back(absl::StrCat("first", batch)), {});
+    command.are_copies = true;  // These name their queues.
+    for (int i = 0; i < 100; ++i) {
+      command.messages.push_back(Make(ids.emplace_back(absl::StrCat(batch, "-", i)), {}).messages.front());
+      command.messages.back().queue = i * 7 % 40;
+    }
+    ASSERT_TRUE(SendCommandOf(std::move(command)).ok());
+  }
+
+  for (const std::string& id : ids) EXPECT_THAT(Kinds(TraceOf(id)), ElementsAre(TraceKind::kStored)) << id;
+}
+
 TEST_F(LookupsTest, ATraceOutlivesAKillButForItsLastSecond) {
   world.Start();
   Send("a");

@@ -189,7 +189,7 @@ std::optional<common::SharedBytes> LogImpl::TryRead(LogPosition position) {
   return entry->Share(record->body);
 }
 
-std::optional<common::SharedBytes> LogImpl::TryRead(LogPosition position, uint32_t length) {
+[[gnu::flatten]] std::optional<common::SharedBytes> LogImpl::TryRead(LogPosition position, uint32_t length) {
   const Entry* const entry = cache_.FindAt(position);
   if (entry == nullptr || entry->index > LastApplied() || entry->kind != EntryKind::kRecords) return std::nullopt;
   const std::string_view rest = entry->payload_view().substr(static_cast<size_t>(position.value - entry->payload_begin().value));

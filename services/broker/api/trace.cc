@@ -79,7 +79,7 @@ uint64_t Trace::NameIndex(std::string_view name) {
   return name_indexes_[names_.back()] = names_.size();
 }
 
-void Trace::Append(TraceKind kind, const Run& run, std::string_view group, std::string_view client) {
+void Trace::Append(TraceKind kind, std::span<const Run> runs, std::string_view group, std::string_view client) {
   const int64_t now_ms = absl::ToUnixMillis(env_.clock.Now());
   if (event_count_ == 0) {
     first_ms_ = last_ms_ = now_ms;
@@ -93,18 +93,15 @@ void Trace::Append(TraceKind kind, const Run& run, std::string_view group, std::
     }
   }
   index::ByteWriter writer(events_);
-  writer.U8(static_cast<uint8_t>(kind));
-  writer.SignedVarint(now_ms - last_ms_);
-  writer.Varint(run.queue.topic_id);
-  writer.Varint(static_cast<uint64_t>(int64_t{run.queue.queue} + 1));
-  writer.Varint(static_cast<uint64_t>(run.first));
-  writer.Varint(static_cast<uint32_t>(std::max(run.attempt, 0)));
-  writer.Varint(NameIndex(group));
-  writer.Varint(NameIndex(client));
-  last_ms_ = now_ms;
-  index::ByteWriter(further_).Varint(static_cast<uint64_t>(run.count - 1));
-  ++event_count_;
-  message_count_ += static_cast<uint64_t>(run.count);
+  const uint64_t group_index = NameIndex(group), client_index = NameIndex(client);
+  for (const Run& run : runs) {
+    writer.U8(static_cast<uint8_t>(kind));
+    writer.SignedVarint(now_ms - std::exchange(last_ms_, now_ms));
+    writer.Varints(run.queue.topic_id, int64_t{run.queue.queue} + 1, run.first, std::max(run.attempt, 0), group_index, client_index);
+    index::ByteWriter(further_).Varint(static_cast<uint64_t>(run.count - 1));
+    message_count_ += static_cast<uint64_t>(run.count);
+  }
+  event_count_ += runs.size();
   if (events_.size() + further_.size() >= kChunkBytes || names_.size() >= kMaxNames) Flush();
 }
 

@@ -4,12 +4,14 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/time/time.h"
 #include "services/common/files/files.h"
@@ -74,7 +76,8 @@ class Trace {
   bool on() const { return max_bytes_ > 0; }
 
   void Add(TraceKind kind, index::QueueId queue, int64_t offset, int32_t attempt, std::string_view group, std::string_view client) {
-    if (max_bytes_ > 0) Append(kind, {queue, offset, 1, attempt}, group, client);
+    const Run run{queue, offset, 1, attempt};
+    if (on()) Append(kind, {&run, 1}, group, client);
   }
 
   // Messages that follow each other in a queue. They take the room of one.
@@ -83,13 +86,16 @@ class Trace {
     int64_t first = 0, count = 0;
     int32_t attempt = 0;
   };
-  // The same event for many messages, at the cost of one Add() for each run. The last run is added by the destructor. Borrows the names.
+  // The same event for many messages, which share the reading of the clock and the search for names. The last runs are added by the destructor. Borrows the names.
   class Batch {
    public:
     Batch(Trace& trace, TraceKind kind, std::string_view group, std::string_view client) : trace_(trace), kind_(kind), group_(group), client_(client) {}
     Batch(const Batch&) = delete;
     Batch& operator=(const Batch&) = delete;
-    ~Batch() { EndRun(); }
+    ~Batch() {
+      EndRun();
+      AppendEnded();
+    }
 
     void Add(index::QueueId queue, int64_t offset, int32_t attempt = 0) {
       if (offset != run_.first + run_.count || queue != run_.queue || attempt != run_.attempt) {
@@ -98,20 +104,27 @@ class Trace {
       }
       ++run_.count;
     }
-    void AddAll(index::QueueId queue, int64_t first, int64_t end) {
-      Add(queue, first);
+    void AddAll(index::QueueId queue, int64_t first, int64_t end, int32_t attempt = 0) {
+      Add(queue, first, attempt);
       run_.count += end - first - 1;
     }
 
    private:
+    static constexpr size_t kRunsAtOnce = 32;
     void EndRun() {
-      if (run_.count > 0 && trace_.on()) trace_.Append(kind_, run_, group_, client_);
+      if (run_.count > 0 && trace_.on()) ended_.push_back(run_);
+      if (ended_.size() == kRunsAtOnce) AppendEnded();
+    }
+    void AppendEnded() {
+      if (!ended_.empty()) trace_.Append(kind_, ended_, group_, client_);
+      ended_.clear();
     }
 
     Trace& trace_;
     const TraceKind kind_;
     const std::string_view group_, client_;
     Run run_;
+    absl::InlinedVector<Run, kRunsAtOnce> ended_;
   };
 
   // Events of one message in the order of their time, from `since` on; `done` later, on the shard. At most `kMaxEvents`.
@@ -141,7 +154,7 @@ class Trace {
     uint64_t events = 0;
   };
   struct Search;
-  void Append(TraceKind kind, const Run& run, std::string_view group, std::string_view client);
+  void Append(TraceKind kind, std::span<const Run> runs, std::string_view group, std::string_view client);
   uint64_t NameIndex(std::string_view name);
   void Seal();
   void WriteNext();

@@ -105,7 +105,7 @@ std::optional<int32_t> QueueOf(const Topic& topic, const SendCommand& command, c
   return std::nullopt;
 }
 
-void JoinGroupOfQueue(NewMessage& message, int32_t queue) {
+[[gnu::noinline]] void JoinGroupOfQueue(NewMessage& message, int32_t queue) {
   absl::StatusOr<MessageView> view = ParseMessageRecord(message.record);
   FULMAR_CHECK(view.ok(), "an edge has made a damaged record");
   const std::string group = absl::StrCat("queue-", queue);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/container/fixed_array.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/retention/compaction.h"
 #include "services/broker/held/held_handles.h"
@@ -21,7 +22,7 @@ namespace {
 Queue& QueueInTurn(Topic& topic) { return *topic.queues[topic.next_queue++ % topic.queues.size()]; }
 
 // Sets the queue of each message. Those that may go anywhere stay together, so that they are one run of offsets.
-void ChooseQueues(Topic& topic, SendCommand& command) {
+[[gnu::flatten]] void ChooseQueues(Topic& topic, SendCommand& command) {
   const bool needs_groups = command.is_classic && topic.definition.type == index::TopicType::kFifo;
   const Queue* in_turn = nullptr;
   for (NewMessage& message : command.messages) {
@@ -124,11 +125,15 @@ struct Sender::Batch {
   }
   // Of a run, whose positions count from its first record so far.
   void Stored(ShardContext& context, uint32_t topic_id, LogPosition first) {
-    Trace::Batch traced(context.trace, TraceKind::kStored, "", client);
+    absl::InlinedVector<Trace::Run, 16> runs;  // The offsets in each queue follow each other, also if the queues take turns.
     for (SendOutcome& outcome : outcomes) {
       outcome.position.value += first.value;
-      for (int32_t i = 0; i < outcome.count; ++i) traced.Add({topic_id, outcome.queue}, outcome.offset + i);
+      auto* run = std::ranges::lower_bound(runs, outcome.queue, {}, [](const Trace::Run& other) { return other.queue.queue; });
+      if (run == runs.end() || run->queue.queue != outcome.queue) run = runs.insert(run, Trace::Run{.queue = {topic_id, outcome.queue}, .first = outcome.offset});
+      run->count += outcome.count;
     }
+    Trace::Batch traced(context.trace, TraceKind::kStored, "", client);
+    for (const Trace::Run& run : runs) traced.AddAll(run.queue, run.first, run.first + run.count);
   }
   // Of a run. Its offsets are given again, as in Append().
   void Refused(ShardContext& context, uint32_t topic_id, Term term, const absl::Status& why) {

@@ -156,7 +156,7 @@ uint32_t Acknowledgements::AcknowledgeRun(const Target& first, uint32_t count, T
     if (!context_.IsOwn(each) || dead_letters_.Moving(queue, each.offset)) return 0;
   }
   const uint32_t ended = queue.progress.AcknowledgeRun(handle.offset, handle.serial, count);
-  for (uint32_t i = 0; i < ended; ++i) traced.Add(queue.queue.id, handle.offset + i, handle.attempt);
+  if (ended > 0) traced.AddAll(queue.queue.id, handle.offset, handle.offset + ended, handle.attempt);
   return ended;
 }
 

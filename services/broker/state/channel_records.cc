@@ -65,7 +65,9 @@ std::string PrefixOfSubscribers(uint32_t topic_id, uint64_t group_id) {
 }
 
 std::string EncodeStoredPosition(const StoredPosition& stored) {
+  constexpr size_t kUsualBytes = 95;
   std::string bytes;
+  bytes.reserve(kUsualBytes);
   index::ByteWriter writer(bytes);
   writer.U8(kChannelLayout);
   writer.SignedVarint(stored.position.next);

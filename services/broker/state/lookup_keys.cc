@@ -2,28 +2,32 @@
 
 #include <sodium/crypto_shorthash.h>
 
+#include <bit>
+#include <cstring>
+
 #include "services/common/encoding/wire_reader.h"
 
 namespace fulmar::broker {
 namespace {
 
-constexpr uint32_t kKeysField = 2;  // of SystemProperties
+constexpr uint32_t kKeysField = 2, kIdField = 3;  // of SystemProperties
 
 }  // namespace
 
 uint32_t LookupHash(LookupKind kind, uint32_t topic_id, std::string_view text) {
   // Kind and topic take the place of a secret: it is the spread that counts here, and what is found is checked.
-  unsigned char key[crypto_shorthash_KEYBYTES] = {'f', 'u', 'l', 'm', 'a', 'r', 'k', 'e', 'y', 's', '1', static_cast<unsigned char>(kind)};
-  for (int i = 0; i < 4; ++i) key[12 + i] = static_cast<unsigned char>(topic_id >> (8 * i));
-  unsigned char out[crypto_shorthash_BYTES];
-  crypto_shorthash(out, reinterpret_cast<const unsigned char*>(text.data()), text.size(), key);
-  uint32_t hash = 0;
-  for (int i = 0; i < 4; ++i) hash |= static_cast<uint32_t>(out[i]) << (8 * i);
-  return hash;
+  // The key is written in words, because SipHash would have to wait for single bytes.
+  uint64_t key[2], hash = 0;
+  static_assert(sizeof key == crypto_shorthash_KEYBYTES && sizeof hash == crypto_shorthash_BYTES && std::endian::native == std::endian::little);
+  std::memcpy(key, "fulmarkeys1\0\0\0\0", sizeof key);
+  key[1] |= static_cast<uint64_t>(kind) << 24 | uint64_t{topic_id} << 32;
+  crypto_shorthash(reinterpret_cast<unsigned char*>(&hash), reinterpret_cast<const unsigned char*>(text.data()), text.size(), reinterpret_cast<const unsigned char*>(key));
+  return static_cast<uint32_t>(hash);
 }
 
 void ForEachKey(const MessageView& message, absl::FunctionRef<void(std::string_view)> visit) {
-  for (wire::Reader in(message.system); in.Next();) {
+  // In a record, all keys come before the id (FORMAT.md).
+  for (wire::Reader in(message.system); in.Next() && in.field() != kIdField;) {
     if (in.field() == kKeysField && in.Is(wire::WireType::kBytes)) visit(in.bytes());
   }
 }

@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
-#include <numeric>
 #include <string_view>
 
 #include "services/common/base/prefetch.h"
@@ -38,13 +37,16 @@ T Load(std::string_view record, size_t at) {
 }  // namespace record_layout
 
 // Whether the bytes are the record of this message, and PartsOfRecord() may read them. They may be any bytes.
-inline bool IsRecordOf(std::string_view record, uint32_t topic_id, int32_t queue, int64_t offset) {
+[[gnu::always_inline]] inline bool IsRecordOf(std::string_view record, uint32_t topic_id, int32_t queue,
+                                              int64_t offset) {
   if (record.size() < record_layout::kPartsAt) return false;
   const auto lengths = record_layout::Load<record_layout::Lengths>(record, record_layout::kLengthsAt);
+  uint64_t end = record_layout::kPartsAt;
+#pragma GCC unroll 7
+  for (const uint32_t length : lengths) end += length;
   return record_layout::Load<uint32_t>(record, record_layout::kTopicIdAt) == topic_id &&
          record_layout::Load<int32_t>(record, record_layout::kQueueAt) == queue &&
-         record_layout::Load<int64_t>(record, record_layout::kOffsetAt) == offset &&
-         std::accumulate(lengths.begin(), lengths.end(), uint64_t{record_layout::kPartsAt}) <= record.size();
+         record_layout::Load<int64_t>(record, record_layout::kOffsetAt) == offset && end <= record.size();
 }
 
 inline int64_t StoreTimeOfRecord(std::string_view record) {

@@ -58,9 +58,9 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
 
   const auto size_of = [record](size_t part) -> size_t { return Load<uint32_t>(record, kSizesAt + part * sizeof(uint32_t)); };
   size_t at = kMessageHeaderBytes;
-  for (size_t part = 0; part < kParts; at += size_of(part++)) {
-    if (size_of(part) > record.size() - at) return BadMessageRecord("of ", record.size(), " bytes has a part of ", size_of(part), " bytes at ", at);
-  }
+#pragma GCC unroll 7
+  for (size_t part = 0; part < kParts; ++part) at += size_of(part);
+  if (at > record.size()) return BadMessageRecord("of ", record.size(), " bytes has parts of ", at, " bytes");
   const auto flags = Load<uint16_t>(record, kFlagsAt);
   if ((flags & ~(kHasDedupKey | kHasGroup | kHasSender)) != 0) return BadMessageRecord("has flags ", flags, ", which this program does not know");
   uint64_t group_hash = 0, sender = 0;
@@ -144,6 +144,7 @@ size_t SystemOffsetOf(const MessageView& message) { return kMessageHeaderBytes +
 void CopyWithBody(std::string_view record, std::string_view body, char* out) {
   constexpr size_t kBodySizeAt = kSizesAt + 4 * sizeof(uint32_t);
   size_t body_at = kMessageHeaderBytes;
+#pragma GCC unroll 4
   for (size_t size_at = kSizesAt; size_at < kBodySizeAt; size_at += sizeof(uint32_t)) body_at += Load<uint32_t>(record, size_at);
   record.copy(out, body_at);
   body.copy(out + body_at, body.size());

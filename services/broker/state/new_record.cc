@@ -23,7 +23,7 @@ std::string_view NewRecord::body() const {
   return body_at_ == 0 ? Parse().value().body : head().substr(body_at_, body_bytes_);
 }
 
-void NewRecord::CopyTo(char* out) const {
+[[gnu::flatten]] void NewRecord::CopyTo(char* out) const {
   FULMAR_CHECK(!lacks_md5(), "an edge has not digested a body");
   if (!body_in_request_.empty()) return CopyWithBody(head(), body_in_request_, out);
   head().copy(out, head_bytes_);
@@ -47,7 +47,7 @@ NewRecords::NewRecords(Expected expected, const common::SharedBytes& request) {
   memory_->heads.reserve(expected.messages * kUsualHeadBytes + (memory_->request.empty() ? expected.body_bytes : 0));
 }
 
-NewRecord NewRecords::Add(MessageView message, size_t md5_at) {
+[[gnu::flatten]] NewRecord NewRecords::Add(MessageView message, size_t md5_at) {
   NewRecord record;
   record.memory_ = memory_;
   if (!memory_->request.empty()) record.body_in_request_ = std::exchange(message.body, {});

@@ -29,8 +29,9 @@ class RecentEntries {
     is_long_ = false;
   }
 
-  // Ordered groups take messages from all over their backlog, which reading ahead does not help. So the ring of a very
-  // busy queue may be longer. WantsToBeLong() is true at most once for each round of the ring.
+  // One entry of the log can have several rounds of the usual ring, and ordered groups take messages from all over
+  // their backlog. So the ring of a very busy queue may be longer.
+  // WantsToBeLong() is true at most once for each round of the ring.
   bool WantsToBeLong() const {
     if (is_long_ || count_ != kUsual || static_cast<size_t>(end_) % kUsual != 0) return false;
     return ring_.back().store_time_ms - ring_.front().store_time_ms < kBusyMs;
@@ -45,7 +46,7 @@ class RecentEntries {
  private:
   static constexpr size_t kMin = 16, kUsual = 1024, kLong = 16384;  // 896 B, 56 KiB, 896 KiB
   static constexpr int64_t kBusyMs = 500;
-  void Grow() {
+  [[gnu::noinline]] void Grow() {
     std::vector<index::QueueEntry> larger(ring_.empty() ? kMin : ring_.size() * 2);
     for (const index::QueueEntry& entry : ring_) larger[static_cast<size_t>(entry.offset) & (larger.size() - 1)] = entry;
     ring_ = std::move(larger);

@@ -234,7 +234,7 @@ absl::Status ShardState::ApplyRecord(const log::AppliedRecord& record, Changes& 
   }
 }
 
-Queue& ShardState::EnsureQueue(index::QueueId id) {
+[[gnu::noinline]] Queue& ShardState::EnsureQueue(index::QueueId id) {
   std::unique_ptr<Queue>& queue = queues_[id];
   if (!queue) {
     queue = std::make_unique<Queue>();
@@ -249,7 +249,7 @@ void ShardState::AttachQueues(Topic& topic) {
   }
 }
 
-absl::Status ShardState::ApplyMessage(const log::AppliedRecord& record, Changes& changes) {
+[[gnu::flatten]] absl::Status ShardState::ApplyMessage(const log::AppliedRecord& record, Changes& changes) {
   const absl::StatusOr<MessageView> parsed = ParseMessageRecord(record.body.view());
   if (!parsed.ok()) return parsed.status();
   const MessageView& message = *parsed;  // too large to copy for each message
@@ -281,12 +281,28 @@ void ShardState::AddEntry(index::QueueId id, const index::QueueEntry& entry, Cha
   entries_.Append(id, entry);
   queue.recent.Add(entry);
   if (entry.group != 0) NoteInGroup(queue, entry);
+  if (queue.recent.WantsToBeLong()) LengthenRing(queue, entry.store_time_ms);
   const bool has_single_row = queue.has_groups() && entry.offset < queue.groups->singles_below;
   added_.entry_rows += queue.has_copies() ? 2 : has_single_row ? 1 : 0;
   ++queue.counters.next;
   queue.newest_record = entry.position;
   queue.stored = true;
   Touch(queue, changes);
+}
+
+// Lets the ring of a busy queue grow, in place of one that is not busy any more if there are too many.
+[[gnu::noinline]] void ShardState::LengthenRing(Queue& queue, int64_t now_ms) {
+  constexpr size_t kMostLongRings = 16;  // of 900 KiB each
+  std::erase_if(with_long_rings_, [&](index::QueueId id) {
+    Queue* const other = FindQueue(id);
+    if (other != nullptr && other->recent.is_long() && !other->recent.IsIdle(now_ms)) return false;
+    if (other != nullptr && other->recent.is_long()) other->recent.Clear();
+    return true;
+  });
+  // Message groups gain much more, so half of the rings are kept for them.
+  if (with_long_rings_.size() >= (queue.has_groups() ? kMostLongRings : kMostLongRings / 2)) return;
+  with_long_rings_.push_back(queue.id);
+  queue.recent.Lengthen();
 }
 
 void ShardState::Touch(Queue& queue, Changes& changes) {
@@ -338,7 +354,7 @@ absl::Status ShardState::ApplyHeldUpdated(const log::AppliedRecord& record, Chan
   return absl::OkStatus();
 }
 
-void ShardState::ApplyDedupKey(const MessageView& message, std::pair<int32_t, int64_t> place, LogPosition position) {
+[[gnu::noinline]] void ShardState::ApplyDedupKey(const MessageView& message, std::pair<int32_t, int64_t> place, LogPosition position) {
   DedupEntry entry{.topic_id = message.topic_id, .queue = place.first, .offset = place.second,
                    .store_time_ms = message.store_time_ms, .position = position};
   std::copy_n(message.dedup_key.begin(), entry.key.size(), entry.key.begin());

@@ -329,6 +329,7 @@ class ShardState {
   absl::Status ApplyFormat(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyHandleKey(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyCounters(const log::AppliedRecord& record, Changes& changes);
+  void LengthenRing(Queue& queue, int64_t now_ms);
   // Its counters are written at the end of the entry.
   void Touch(Queue& queue, Changes& changes);
   absl::Status LoadCarried();

@@ -10,24 +10,6 @@
 #include "services/common/base/status.h"
 
 namespace fulmar::broker {
-namespace {
-
-constexpr size_t kMostLongRings = 16;  // of 900 KiB each
-
-// Lets the ring of a busy queue grow, in place of one that is not busy any more if there are too many.
-void LengthenRing(ShardState& state, Queue& queue, int64_t now_ms, std::vector<index::QueueId>& with_long_rings) {
-  std::erase_if(with_long_rings, [&](index::QueueId id) {
-    Queue* const other = state.FindQueue(id);
-    if (other != nullptr && other->recent.is_long() && !other->recent.IsIdle(now_ms)) return false;
-    if (other != nullptr && other->recent.is_long()) other->recent.Clear();
-    return true;
-  });
-  if (with_long_rings.size() == kMostLongRings) return;
-  with_long_rings.push_back(queue.id);
-  queue.recent.Lengthen();
-}
-
-}  // namespace
 
 absl::Status ShardState::LoadGroups() {
   for (const index::QueueId& id : index_.QueuesWithGroups()) {
@@ -52,7 +34,6 @@ void ShardState::NoteInGroup(Queue& queue, const index::QueueEntry& entry) {
   } else {
     groups.newest = entry.position;
   }
-  if (queue.recent.WantsToBeLong()) LengthenRing(*this, queue, entry.store_time_ms, with_long_rings_);
 }
 
 void ShardState::NoteInChannel(const MessageView& message) {

@@ -59,7 +59,7 @@ uint32_t RecordCrc(std::string_view bytes, size_t size, LogPosition position) {
 }
 
 // Seals the record at `offset` of a payload that begins at `position`. Returns where the record ends.
-size_t SealRecordAt(char* payload, size_t size, LogPosition position, size_t offset) {
+[[gnu::flatten]] size_t SealRecordAt(char* payload, size_t size, LogPosition position, size_t offset) {
   const size_t record_bytes = kRecordHeaderBytes + Get<uint32_t>(payload + offset + kRecLength);
   FULMAR_CHECK(offset + record_bytes <= size, absl::StrCat("record at ", offset, " of ", size));
   const LogPosition at{position.value + static_cast<int64_t>(offset)};
