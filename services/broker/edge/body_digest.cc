@@ -80,7 +80,7 @@ BodyDigester::BodyDigester(BodyDigester&&) noexcept = default;
 
 std::string BodyDigester::Md5(std::string_view body) { return Digest(contexts_->context.get(), contexts_->md5.get(), body); }
 
-[[gnu::flatten]] void BodyDigester::Add(NewRecord& record) {
+void BodyDigester::Add(NewRecord& record) {
   if (!record.lacks_md5()) return;
   jobs_.emplace_back().text = record.body();
   digits_.push_back(record.md5_digits());

@@ -47,7 +47,7 @@ NewRecords::NewRecords(Expected expected, const common::SharedBytes& request) {
   memory_->heads.reserve(expected.messages * kUsualHeadBytes + (memory_->request.empty() ? expected.body_bytes : 0));
 }
 
-[[gnu::flatten]] NewRecord NewRecords::Add(MessageView message, size_t md5_at) {
+NewRecord NewRecords::Add(MessageView message, size_t md5_at) {
   NewRecord record;
   record.memory_ = memory_;
   if (!memory_->request.empty()) record.body_in_request_ = std::exchange(message.body, {});
