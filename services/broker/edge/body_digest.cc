@@ -59,10 +59,10 @@ uint32_t Crc32Of(std::string_view body) {
 }  // namespace
 
 size_t WriteMd5ToCome(wire::Builder& system) {
-  system.Message(4, [&] {
-    system.Number(1, kMd5);
-    system.Bytes(2, kMd5ToCome);
-  });
+  constexpr size_t kDigestBytes = 2 + 2 + kMd5ToCome.size();
+  char* at = wire::PutHead(system.Room(2 + kDigestBytes), 4, kDigestBytes);
+  at = wire::PutHead(wire::PutNumber(at, 1, kMd5), 2, kMd5ToCome.size());
+  system.EndAt(wire::PutBytes(at, kMd5ToCome));
   return system.size() - kMd5ToCome.size();
 }
 

@@ -23,7 +23,7 @@ std::string_view NewRecord::body() const {
   return body_at_ == 0 ? Parse().value().body : head().substr(body_at_, body_bytes_);
 }
 
-void NewRecord::CopyTo(char* out) const {
+[[gnu::flatten]] void NewRecord::CopyTo(char* out) const {
   FULMAR_CHECK(!lacks_md5(), "an edge has not digested a body");
   if (!body_in_request_.empty()) return CopyWithBody(head(), body_in_request_, out);
   head().copy(out, head_bytes_);
