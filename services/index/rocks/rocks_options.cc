@@ -2,11 +2,7 @@
 
 #include <unistd.h>
 
-#include <array>
-#include <functional>
 #include <limits>
-#include <numeric>
-#include <string_view>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -20,7 +16,6 @@
 #include "services/index/rows/keys.h"
 #include "services/index/rocks/rocks_files.h"
 #include "services/index/rocks/rocks_look_ups.h"
-#include "services/index/store/codec.h"
 
 namespace fulmar::index {
 namespace {
@@ -31,35 +26,16 @@ namespace {
 class QueuePrefix : public rocksdb::SliceTransform {
  public:
   const char* Name() const override { return "fulmar.QueuePrefix"; }
-  rocksdb::Slice Transform(const rocksdb::Slice& key) const override {
-    const std::string_view prefix(key.data(), PrefixBytes(key));
-    const std::hash<std::string_view> hash;
-    if (key[0] == 'z') return SharedHint(hash(prefix));
-    if (key[0] != 'o') return {prefix.data(), prefix.size()};
-    // The first 11 bits of the group's hash choose, so that a new group finds the hint of a neighbour.
-    return SharedHint(hash(prefix.substr(0, kQueueEntryPrefixBytes)) + (ReadBigEndian32(prefix.substr(kQueueEntryPrefixBytes)) >> 21));
-  }
+  rocksdb::Slice Transform(const rocksdb::Slice& key) const override { return {key.data(), PrefixBytes(key)}; }
   bool InDomain(const rocksdb::Slice& key) const override { return PrefixBytes(key) > 0; }
 
  private:
-  // A hint takes 300 bytes, and each message may be of a new message group or channel. So these share 5 MB of hints. To RocksDB, a prefix is
-  // only the name of a hint, and the hint of another row only costs time.
-  static rocksdb::Slice SharedHint(size_t number) {
-    static constexpr auto kNames = [] {
-      std::array<uint16_t, 1 << 14> names{};
-      std::iota(names.begin(), names.end(), uint16_t{0});
-      return names;
-    }();
-    return {reinterpret_cast<const char*>(&kNames[number % kNames.size()]), sizeof(uint16_t)};
-  }
-
   // No kind has two lengths that differ by one, which range deletions rely on (rocks_kv.cc).
   static size_t PrefixBytes(const rocksdb::Slice& key) {
     if (key.size() == kQueueEntryKeyBytes && key[0] == kQueueEntryKind) return kQueueEntryPrefixBytes;
-    if (key.size() == kQueueEntryKeyBytes + sizeof(uint64_t) && key[0] == 'o') return kQueueEntryPrefixBytes + sizeof(uint64_t);
+    // Message groups share a hint by the first byte of their hash: a hint takes 300 bytes, and each message may have a new group.
+    if (key.size() == kQueueEntryKeyBytes + sizeof(uint64_t) && key[0] == 'o') return kQueueEntryPrefixBytes + 1;
     if (key == kAppliedKey || (key.size() == kQueueEntryPrefixBytes && (key[0] == 'c' || key[0] == kNewestInGroupKind))) return key.size();
-    // The position of a channel is written again and again. These keys have any length, but no deleted range begins with one.
-    if (key.starts_with("zp")) return key.size();
     // Held messages mostly come, and fall due, in the order of their keys.
     if (key.starts_with("w") && (key.size() == 2 || key.size() == 2 + sizeof(uint64_t) || key.size() == 2 + 2 * sizeof(uint64_t))) return 2;
     return key.size() == 2 + sizeof(uint64_t) && key.starts_with("mo") ? 2 : 0;
