@@ -189,7 +189,6 @@ absl::StatusOr<std::vector<v2::Message>> Poll(Session& session, const ReceiveArg
 
 absl::Status SyncChannels(Session& session, const v2::MessageQueue& queue, const std::string& group, v2::LiteSubscriptionAction action,
                           const std::vector<std::string>& channels) {
-  if (channels.empty()) return absl::OkStatus();
   v2::SyncLiteSubscriptionRequest request;
   request.set_action(action);
   *request.mutable_topic() = queue.topic();
@@ -198,10 +197,10 @@ absl::Status SyncChannels(Session& session, const v2::MessageQueue& queue, const
   return ToAbsl(CallAt(session, queue, "SyncLiteSubscription", request));
 }
 
-// Only a group whose members subscribe to channels lets one of them unsubscribe. Unlike a look at the group's settings, that needs no right but a consumer's.
+// Only a group whose members subscribe to channels lets one of them add some, or none. Unlike a look at the group's settings, that needs no right but a consumer's.
 absl::Status CheckCanGetMessages(Session& session, const ReceiveArguments& arguments, const v2::MessageQueue& queue) {
   if (!arguments.channels.empty() || std::ranges::count(queue.accept_message_types(), int{v2::LITE}) == 0) return absl::OkStatus();
-  if (!SyncChannels(session, queue, arguments.group, v2::PARTIAL_REMOVE, {"any"}).ok()) return absl::OkStatus();
+  if (!SyncChannels(session, queue, arguments.group, v2::PARTIAL_ADD, {}).ok()) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat("topic '", arguments.topic, "' is of type lite, and the members of group '", arguments.group,
                                                  "' get only the channels that they name: add --channel NAME, or use a group with --channels all"));
 }
@@ -225,7 +224,9 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
   absl::StatusOr<std::vector<v2::MessageQueue>> brokers = BrokersOf(session, session.Name(arguments.topic));
   if (!brokers.ok()) return brokers.status();
   FULMAR_RETURN_IF_ERROR(CheckCanGetMessages(session, arguments, brokers->front()));
-  const auto sync_channels = [&](v2::LiteSubscriptionAction action) { return SyncChannels(session, brokers->front(), arguments.group, action, arguments.channels); };
+  const auto sync_channels = [&](v2::LiteSubscriptionAction action) {
+    return arguments.channels.empty() ? absl::OkStatus() : SyncChannels(session, brokers->front(), arguments.group, action, arguments.channels);
+  };
   FULMAR_RETURN_IF_ERROR(sync_channels(v2::PARTIAL_ADD));
   const absl::Cleanup unsubscribe = [&] { sync_channels(v2::PARTIAL_REMOVE).IgnoreError(); };  // Otherwise they end when the shard misses this client.
   // Several brokers share the waiting time, so that a message on any of them is met soon.
