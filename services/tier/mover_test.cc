@@ -381,7 +381,11 @@ class StubCopiesTest : public MoverTest {
     ExpectWhole(RecordsIn(processes[kNew]->files, group.options.dir));
     EXPECT_THAT(group.Node(kNew).machine.faults, testing::IsEmpty());
   }
-  bool HasStubs() { return processes[kNew]->files.HasMoved(log::SegmentPath(group.options.dir, {0})).value_or(false); }
+  // The log begins where that of its leader does, which is behind the first entry if the leader has joined late.
+  bool HasStubs() {
+    const std::string oldest = log::SegmentPath(group.options.dir, group.Node(kNew).Stats().begin);
+    return processes[kNew]->files.HasMoved(oldest).value_or(false);
+  }
 };
 
 TEST_F(StubCopiesTest, ANewReplicaCopiesNothingThatIsInTheStorageAndCanLead) {

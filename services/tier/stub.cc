@@ -61,11 +61,12 @@ absl::StatusOr<Stub> Stub::Read(const common::File& file) {
   TableSeal seal;
   std::memcpy(&seal, before.data() + kStubMagic.size(), sizeof(seal));
   FULMAR_ASSIGN_OR_RETURN(const std::string table, ReadExactly(file, kBeforeTable, seal.bytes));
+  std::string_view head;
   Stub stub;
   Block block{.begin = log::kSegmentHeaderBytes, .object = {}, .patch_at = kBeforeTable + table.size()};
   wire::Reader in(table);
   while (in.Next()) {
-    if (in.field() == kHead) stub.head = in.bytes();
+    if (in.field() == kHead) head = in.bytes();
     if (in.field() == kObject) block.object = in.bytes();
     if (in.field() == kSize) block.size = in.varint();
     if (in.field() == kCrc) block.crc = static_cast<uint32_t>(in.varint());
@@ -77,10 +78,10 @@ absl::StatusOr<Stub> Stub::Read(const common::File& file) {
     block.begin += block.size;
     block.patch_at += block.patch_bytes;
   }
-  if (!in.ok() || common::Crc32c(table) != seal.crc || stub.blocks.empty() ||
-      stub.head.size() < log::kSegmentHeaderBytes)
+  if (!in.ok() || common::Crc32c(table) != seal.crc || stub.blocks.empty() || head.size() < log::kSegmentHeaderBytes)
     return absl::DataLossError(
         absl::StrCat(file.path(), ", which says where a segment is in object storage, is damaged"));
+  stub.head = head;
   return stub;
 }
 
