@@ -5,7 +5,7 @@ import json
 
 from classic_consumer import FIRST, MEMBERS_CHANGED, UNREGISTER, Consumer, Member
 from classic_port import SUCCESS
-from classic_producer import Producer, text_of
+from classic_producer import SEND, Producer, text_of
 from classic_sends import QUICK_CHECKS
 from event_loops import LOOPS, ManyLoops, check_loads, connections_of_loops
 from harness import case, check, same, until
@@ -75,13 +75,17 @@ def check_transactions(server):
 
 def check_replies(server):
     replier, *requesters = one_on_each_loop(server, lambda client: Producer(server, client=f"asker-{client}"))
+    # After a restart of the server, a client sends its requests long before its next heartbeat.
+    returned = Producer(server, client="returned")
+    request = text_of({"REPLY_TO_CLIENT": returned.client})
+    same(returned.ask(SEND, b"?", a=returned.group, b="questions", e=0, f=0, i=request)[0], SUCCESS, "a request")
 
     def reply_to(requester):
         properties = text_of({"REPLY_TO_CLIENT": requester.client})
         replier.send(SEND_REPLY, b"42", a=replier.group, b="DefaultCluster_REPLY_TOPIC", e=0, f=0, i=properties)
         return await_request(requester, PUSH_REPLY)
 
-    for requester in requesters:
+    for requester in [*requesters, returned]:
         push = reply_to(requester)
         requester.reply(push)
         same((push.body, replier.answer()), (b"42", (SUCCESS, "")), "a reply")

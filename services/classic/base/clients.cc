@@ -26,6 +26,14 @@ void Clients::ForEach(absl::FunctionRef<void(const Contact&)> use) const {
   for (const Contact& contact : all) use(contact);
 }
 
+void Clients::NoteRequester(Session& session, std::string_view client_id) {
+  if (client_id.empty() || session.has_ended()) return;
+  const absl::MutexLock lock(&mutex_);
+  if (places_.contains(&session)) return;
+  places_[&session] = contacts_.emplace(client_id, Contact(session));
+  session.CountKept(client_id.size(), 0);
+}
+
 // Connections with the same id keep their order, so the same one gets all questions.
 void Clients::OnHeartbeat(Session& session) {
   const absl::MutexLock lock(&mutex_);

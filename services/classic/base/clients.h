@@ -24,6 +24,10 @@ class Clients final : public ConsumerWatcher {
   // `use` runs without the lock.
   void ForEach(absl::FunctionRef<void(const Contact&)> use) const;
 
+  // A request names the client that waits for its reply. That counts until the connection's first heartbeat, which
+  // comes up to 30 s after a client has connected again.
+  void NoteRequester(Session& session, std::string_view client_id);
+
   void OnHeartbeat(Session& session) override;
   void OnUnregister(Session& session) override;
   void OnLeave(Session&, const std::string&) override {}

@@ -90,8 +90,8 @@ absl::Status CheckSendsBack(const security::Caller& caller, std::string_view gro
 
 class Sender {
  public:
-  Sender(const Core& core, SendLimits limits)
-      : core_(core), limits_(std::move(limits)), rounds_(core.shard, core.loop) {}
+  Sender(const Core& core, Clients& clients, SendLimits limits)
+      : core_(core), clients_(clients), limits_(std::move(limits)), rounds_(core.shard, core.loop) {}
 
   void Send(const Call& call, Reply reply) {
     const absl::StatusOr<SendHeader> header = ParseSendHeader(call.request);
@@ -124,6 +124,7 @@ class Sender {
     } else {
       const BatchEntry only{.flag = header.flag, .body = call.request.body.view(), .properties = header.properties};
       FULMAR_RETURN_IF_ERROR(AddAll(call, header, {&only, 1}, command));
+      clients_.NoteRequester(*call.session, FindProperty(scratch_.properties, property::kReplyToClient));
     }
     return command;
   }
@@ -249,6 +250,7 @@ class Sender {
   }
 
   const Core& core_;
+  Clients& clients_;
   const SendLimits limits_;
   broker::BodyDigester digester_;
   broker::SendRounds rounds_;
@@ -257,8 +259,8 @@ class Sender {
 
 }  // namespace
 
-void AddSendCalls(Calls& calls, SendLimits limits) {
-  const auto sender = std::make_shared<Sender>(calls.core(), std::move(limits));
+void AddSendCalls(Calls& calls, Clients& clients, SendLimits limits) {
+  const auto sender = std::make_shared<Sender>(calls.core(), clients, std::move(limits));
   for (const RequestCode code : {kSendMessage, kSendMessageV2, kSendBatchMessage})
     calls.Add(code, [sender](const Call& call, Reply reply) { sender->Send(call, std::move(reply)); });
 }

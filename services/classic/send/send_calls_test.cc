@@ -12,7 +12,7 @@ namespace {
 
 class SendCallsTest : public CallsTest {
  protected:
-  SendCallsTest() { AddSendCalls(calls_, SendLimits()); }
+  SendCallsTest() { AddSendCalls(calls_, clients_, SendLimits()); }
   broker::SendCommand LastSend() {
     return shard_.Peek([](broker::FakeShard::State& state) { return state.sends.back(); });
   }
@@ -21,6 +21,8 @@ class SendCallsTest : public CallsTest {
       return std::string(broker::ParseMessageRecord(state.waiting.back().record.view())->body);
     });
   }
+
+  Clients clients_;
 };
 
 TEST_F(SendCallsTest, BothFormsOfTheHeaderMeanTheSame) {
