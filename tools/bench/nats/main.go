@@ -115,7 +115,7 @@ func consume(js jetstream.JetStream, s settings, arrived *tally) jetstream.Consu
 			check(message.Ack())
 		}
 		arrived.add(number)
-	}, jetstream.PullMaxMessages(4096)))
+	}, jetstream.PullMaxMessages(4096), jetstream.PullExpiry(2*time.Second))) // An unanswered pull must be repeated within our patience.
 }
 
 // publish uses fast ingest, where the server answers once for each batch. It returns the number of stored messages.
