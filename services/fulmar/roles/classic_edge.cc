@@ -74,7 +74,8 @@ ClassicEdge::Part::Part(ClassicEdge& edge, common::EventLoop& loop, classic::Cor
   calls.CountRefusalsIn(edge.process_.refusals());
   calls.AddWatcher(edge.clients_);
   classic::AddClientCalls(calls);
-  classic::AddSendCalls(calls, edge.clients_, {.max_delay = options.broker.delay_horizon, .levels = options.broker.delay_levels});
+  classic::AddSendCalls(calls, edge.clients_,
+                        {.max_delay = options.broker.delay_horizon, .levels = options.broker.delay_levels});
   classic::AddCopyCalls(calls, {});
   classic::AddHeldCalls(calls, pass);
   classic::AddReplyCalls(calls, edge.clients_);
