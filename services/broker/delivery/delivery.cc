@@ -424,7 +424,8 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
   --budget;
   if (queue.loan.IsLent(context_)) return Taken::kQueueWaits;
   const Flight* const flight = queue.progress.Find(offset);
-  const bool alone = flight != nullptr && queue.subscription.suspects.GoesAlone(*flight);
+  const bool was_open = flight == nullptr;
+  const bool alone = !was_open && queue.subscription.suspects.GoesAlone(*flight);
   if (alone && (!receive.taken.empty() || (receive.command.auto_renew && !queue.subscription.suspects.AskToWork(consumers_, receive.client, context_.NowMs())))) {
     bytes = context_.options.max_batch_bytes;
     return Taken::kNoRoom;
@@ -464,7 +465,9 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
     }
   }
   bytes = alone ? context_.options.max_batch_bytes : bytes + looks.bytes;
-  HoldFor(receive, queue, *entry, std::move(body)).matches = matches;
+  TakenMessage& taken = HoldFor(receive, queue, *entry, std::move(body));
+  taken.matches = matches;
+  taken.was_open = was_open;
   return Taken::kHeld;
 }
 
@@ -536,6 +539,24 @@ void Delivery::OnRead(ReceiveId id, std::vector<MessageToRead> messages) {
 
 // ---- the answer
 
+namespace {
+
+void PrefetchBehind(const WaitingReceive& receive, size_t at) {
+  constexpr size_t kAhead = 6;
+  if (at + kAhead < receive.taken.size()) PrefetchUpToBody(receive.taken[at + kAhead].body.view());
+}
+
+void HandOut(TakenMessage& taken, const WaitingReceive& receive, uint32_t serial, int32_t attempt, Delivered& out) {
+  out.serial = serial;
+  out.attempt = attempt;
+  out.record = std::move(taken.body);
+  out.queue = taken.queue->queue.id.queue;
+  out.offset = taken.offset;
+  out.invisible_duration = receive.command.invisible_duration;
+}
+
+}  // namespace
+
 void Delivery::Finish(WaitingReceive& receive) {
   Subscription* subscription = consumers_.Find(receive.subscription);
   FULMAR_CHECK(subscription != nullptr);  // else EndAll() would have removed the receive
@@ -564,7 +585,7 @@ void Delivery::Finish(WaitingReceive& receive) {
   std::move(answered->done)(std::move(out));
 }
 
-// A message costs a few look-ups in one page of flights. Clock, trace and QueueChanges are used once for each queue.
+// A flight is worked out once for each run of new messages. Clock, trace and QueueChanges are used once for each queue.
 std::vector<Delivered> Delivery::DeliverTaken(WaitingReceive& receive, const Subscription& subscription, int64_t now_ms) {
   const ReceiveCommand& command = receive.command;
   const int64_t until_ms = command.auto_renew ? AutoRenew(context_.options).FirstLook(receive.batch, now_ms)
@@ -579,8 +600,7 @@ std::vector<Delivered> Delivery::DeliverTaken(WaitingReceive& receive, const Sub
   std::vector<Delivered> out;
   out.reserve(receive.taken.size());
   for (size_t i = 0; i < receive.taken.size(); ++i) {
-    constexpr size_t kAhead = 6;
-    if (i + kAhead < receive.taken.size()) PrefetchUpToBody(receive.taken[i + kAhead].body.view());
+    PrefetchBehind(receive, i);
     TakenMessage& taken = receive.taken[i];
     SubscribedQueue& queue = *taken.queue;
     if (!queue.progress.IsHeld(taken.offset, taken.hold)) {  // acknowledged or reset while its body was read
@@ -594,6 +614,10 @@ std::vector<Delivered> Delivery::DeliverTaken(WaitingReceive& receive, const Sub
       Deliver(taken, receive, delivery, out.emplace_back());
       changed.Add(queue);
       traced.Add(queue.queue.id, taken.offset, out.back().attempt);
+      for (const size_t last = i + ContinueRun(receive, i); i < last;) {
+        HandOut(receive.taken[++i], receive, context_.NextSerial(), /*attempt=*/1, out.emplace_back());
+        traced.Add(queue.queue.id, out.back().offset, out.back().attempt);
+      }
     } else {
       order.Missed(taken);
     }
@@ -654,12 +678,21 @@ void Delivery::Deliver(TakenMessage& taken, const WaitingReceive& receive, Group
   if (delivery.alone) queue.subscription.suspects.BeginWork(receive.client, {queue.queue.id.queue, taken.offset}, delivery.now_ms);
   if (audits_are_on && receive.command.auto_renew) FULMAR_CHECK(queue.progress.IsNext(taken.offset), "a push consumer gets a message before an earlier one is done");
   delivery.again = taken.again;
-  out.serial = delivery.serial = context_.NextSerial();
-  out.attempt = queue.progress.Deliver(taken.offset, delivery).attempt;
-  out.record = std::move(taken.body);
-  out.queue = queue.queue.id.queue;
-  out.offset = taken.offset;
-  out.invisible_duration = receive.command.invisible_duration;
+  delivery.serial = context_.NextSerial();
+  HandOut(taken, receive, delivery.serial, queue.progress.Deliver(taken.offset, delivery).attempt, out);
+}
+
+uint32_t Delivery::ContinueRun(const WaitingReceive& receive, size_t at) {
+  const TakenMessage& first = receive.taken[at];
+  if (!first.was_open || first.queue->subscription.ordered()) return 0;
+  uint32_t count = 0;
+  for (; ++at < receive.taken.size(); ++count) {
+    PrefetchBehind(receive, at);
+    const TakenMessage& next = receive.taken[at];
+    const bool follows = next.queue == first.queue && next.offset == first.offset + count + 1 && next.hold == first.hold + count + 1;
+    if (!follows || !next.was_open || !IsPlain(next, receive)) break;
+  }
+  return count == 0 ? 0 : first.queue->progress.ContinueRun(first.offset, count);
 }
 
 void Delivery::NoteUnreadable(Subscription& subscription) {

@@ -141,6 +141,8 @@ class Delivery {
   static bool IsPlain(const TakenMessage& taken, const WaitingReceive& receive);
   // Takes the body out of `taken`, and sets in `delivery` what differs between messages. The caller reports the change of the queue.
   void Deliver(TakenMessage& taken, const WaitingReceive& receive, GroupQueue::Delivery& delivery, Delivered& out);
+  // The taken message `at` was just delivered. Gives its flight to the new and plain ones that follow it, and returns how many they are.
+  uint32_t ContinueRun(const WaitingReceive& receive, size_t at);
   void Quarantine(const TakenMessage& taken, int64_t now_ms, const absl::Status& why);
   void Release(WaitingReceive& receive);
   void OnDeadline(WaitingReceive& receive);

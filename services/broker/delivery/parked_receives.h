@@ -25,6 +25,7 @@ struct TakenMessage {
   uint32_t hold = 0;
   bool again = false;  // its answer was lost: the attempt is the same
   bool matches = false;  // it has passed the filter already
+  bool was_open = false;  // it had no flight before this hold
   common::SharedBytes body{};
   absl::Status read = absl::OkStatus();
 };

@@ -30,6 +30,12 @@ class DueTimes {
     size_ += (word & BitOf(offset)) == 0;
     word |= BitOf(offset);
   }
+  // No offset in [begin, end) may be there yet.
+  void AddRun(int64_t time_ms, int64_t begin, int64_t end) {
+    size_ += static_cast<size_t>(end - begin);
+    for (; begin < end; begin = (begin | 63) + 1)
+      WordOf(time_ms, begin) |= 2 * BitOf(std::min(end - 1, begin | 63)) - BitOf(begin);
+  }
   void Erase(int64_t time_ms, int64_t offset) {
     uint64_t& word = WordOf(time_ms, offset);
     size_ -= (word & BitOf(offset)) != 0;

@@ -85,6 +85,23 @@ void GroupQueue::CountEarlier(int64_t offset, int32_t attempts) {
   return flight;
 }
 
+uint32_t GroupQueue::ContinueRun(int64_t first, uint32_t count) {
+  const Flight same = *Find(first);
+  if (!CountsAsOut(same)) return 0;
+  uint32_t added = 0;
+  const int64_t end = flights_.VisitRun(first + 1, first + 1 + std::min(count, UINT32_MAX - same.serial), [&](Flight& flight) {
+    if (flight.state != Flight::State::kHeld || flight.hold != same.hold + added + 1) return false;
+    flight = same;
+    flight.hold += ++added;
+    flight.serial += added;
+    return true;
+  });
+  out_ += added;
+  times_.AddRun(same.until_ms, first + 1, end);
+  RunChanged(first + 1, end);
+  return added;
+}
+
 void GroupQueue::Release(int64_t offset, int64_t now_ms, int64_t at_ms, OldHandle old_handle) {
   Flight& flight = Held(offset);
   const bool keep = old_handle == OldHandle::kKeep && flight.attempt > 0;
@@ -136,12 +153,13 @@ uint32_t GroupQueue::AcknowledgeRun(int64_t offset, uint32_t serial, uint32_t co
     return ended;
   }
   const Flight* const first = Find(offset);
-  for (; ended < count; ++ended) {
-    const Flight* const flight = Find(offset + ended);
-    if (flight == nullptr || flight->serial == 0 || flight->serial != serial + ended || !CountsAsOut(*flight) || flight->until_ms != first->until_ms) break;
-    if (changed_ != nullptr) Changed(offset + ended);
-  }
+  flights_.VisitRun(offset, offset + count, [&](const Flight& flight) {
+    if (flight.serial == 0 || flight.serial != serial + ended || !CountsAsOut(flight) || flight.until_ms != first->until_ms) return false;
+    ++ended;
+    return true;
+  });
   if (ended == 0) return 0;
+  RunChanged(offset, offset + ended);
   tally().counts.ended[index::Outcome::kAcknowledged] += ended;
   out_ -= ended;
   times_.EraseRun(first->until_ms, offset, offset + ended);
@@ -396,6 +414,10 @@ void GroupQueue::Changed(int64_t offset) {
   if (changed_ == nullptr) return;
   if (changed_->size() < flights_.size()) return changed_->push_back(offset);
   changed_ = nullptr;
+}
+
+void GroupQueue::RunChanged(int64_t begin, int64_t end) {
+  for (; begin < end && changed_ != nullptr; ++begin) Changed(begin);
 }
 
 void GroupQueue::NoteChanges() {

@@ -96,6 +96,9 @@ class GroupQueue {
   void CountEarlier(int64_t offset, int32_t attempts);
   // A held offset is out from now on; counts the attempt.
   const Flight& Deliver(int64_t offset, const Delivery& delivery);
+  // Copies the flight of `first`, which was just delivered, to up to `count` offsets behind it, with serials that grow by one. All of them must have been open
+  // when they were held, one right after the other. Returns how many are out. It may stop early: the caller takes the rest one by one. Not for an ordered queue.
+  uint32_t ContinueRun(int64_t first, uint32_t count);
   // A held offset is not taken after all: ready again at `at_ms`. The attempt does not count. With kKeep the handle of the last
   // delivery stays good.
   enum class OldHandle { kVoid, kKeep };
@@ -273,6 +276,7 @@ class GroupQueue {
   // Return() from any state.
   void TakeBack(int64_t offset, Flight& flight, int64_t now_ms);
   void Changed(int64_t offset);
+  void RunChanged(int64_t begin, int64_t end);
   // What Saved() says of a flight has changed. Only called with `follows_flights_`.
   virtual void OnFlightChanged(int64_t /*offset*/) {}
   static index::InFlight Saved(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady);

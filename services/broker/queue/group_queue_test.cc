@@ -179,6 +179,42 @@ TEST(QueueCursorTest, RangesMergeAndAreAbsorbed) {
   EXPECT_EQ(cursor.done_above(), 0);
 }
 
+// Goal: a run is delivered like its messages one by one, and leaves alone what somebody else has taken meanwhile.
+TEST(GroupQueueTest, ARunBeginsLikeItsSingleMessages) {
+  constexpr uint32_t kMessages = 3000;
+  SCOPED_TRACE(absl::StrCat("FULMAR_SEED=", sim::TestSeed()));
+  std::mt19937_64 random(sim::TestSeed());
+  GroupQueue runs(0), singles(0);
+  std::vector<uint32_t> mishaps(30);
+  for (uint32_t& offset : mishaps) offset = random() % kMessages;
+  for (GroupQueue* const queue : {&runs, &singles}) {
+    for (uint32_t offset = 0; offset < kMessages; ++offset) queue->Hold(offset);
+    for (const uint32_t offset : mishaps) offset % 2 == 0 ? void(queue->MarkDone(offset)) : void(queue->Hold(offset));
+  }
+
+  uint32_t continued = 0;
+  GroupQueue::Delivery delivery{.now_ms = 0, .until_ms = 0, .client = 1, .serial = UINT32_MAX - 1000, .auto_renew = false};
+  for (uint32_t offset = 0, left = 0; offset < kMessages; ++offset) {
+    if (!singles.IsHeld(offset, offset + 1)) continue;
+    delivery.serial = std::max(delivery.serial + 1, 1U);
+    if (left-- == 0) {
+      delivery.until_ms = random() % 4;
+      runs.Deliver(offset, delivery);
+      continued += left = runs.ContinueRun(offset, random() % 200);
+    }
+    singles.Deliver(offset, delivery);
+    ASSERT_EQ(runs.Check(offset, 1, delivery.serial, true), Handle::kCurrent) << offset;
+  }
+
+  EXPECT_GT(continued, kMessages / 2);
+  for (int64_t now_ms = 0; now_ms < 4; ++now_ms) {
+    for (GroupQueue* const queue : {&runs, &singles}) queue->OnTime(now_ms, [](int64_t, const Flight&) { return std::nullopt; });
+    runs.Audit(kMessages);
+    EXPECT_EQ(runs.out(), singles.out());
+    EXPECT_EQ(runs.busy(), singles.busy());
+  }
+}
+
 // Goal: a run leaves the same state as its messages one by one. Method: two queues get the same deliveries and mishaps.
 TEST(GroupQueueTest, ARunEndsLikeItsSingleMessages) {
   constexpr uint32_t kMessages = 3000;

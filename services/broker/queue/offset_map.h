@@ -82,6 +82,19 @@ class OffsetMap {
     return std::nullopt;
   }
 
+  // Calls `visit(value)` for the offsets in [begin, end), until one has none or it returns false. Returns that offset.
+  template <class Visit>
+  int64_t VisitRun(int64_t begin, int64_t end, Visit visit) {
+    while (Page* const page = begin < end ? PageOf(begin) : nullptr) {
+      Value* const values = page->values.data();
+      for (const int64_t stop = std::min(end, BeginOf(begin) + int64_t{kSlots}); begin < stop; ++begin) {
+        const size_t slot = page->slots[SlotOf(begin)];
+        if (slot == 0 || !visit(values[slot - 1])) return begin;
+      }
+    }
+    return begin;
+  }
+
   // Calls `visit(offset, value)` in ascending order. It must not add or erase values.
   template <class Visit>
   void ForEach(Visit visit) {
