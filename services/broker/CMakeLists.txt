@@ -77,6 +77,7 @@ fulmar_library(fulmar_broker HOT
     settle/failed_messages.cc
     settle/redriven_message.cc
     settle/remedies.cc
+    settle/waiting_retries.cc
     shard_remedy_calls.cc
     groups/group_members.cc
     groups/group_start.cc

@@ -161,7 +161,7 @@ void FailedMessages::SendBack(FailedCopy copy, const std::vector<FoundMessage>& 
           .failures = failures,
           .delay_level = copy.delay_level,
           .client_retries = copy.max_retries,
-          .may_be_of_other_shard = true,
+          .is_sent_as_copy = true,
           .place = OriginalAmong(namesakes, copy.group),
           .client_id = copy.client.client_id},
          std::move(done));
@@ -247,7 +247,7 @@ bool FailedMessages::HoldsTopicOf(const Failure& failure) const {
 
 // Receivers ask only the shards of their topics. Clients send a refused copy to the next shard.
 absl::Status FailedMessages::CheckShard(const Failure& failure) const {
-  if (!failure.may_be_of_other_shard || failure.topic.empty()) return absl::OkStatus();
+  if (!failure.is_sent_as_copy || failure.topic.empty()) return absl::OkStatus();
   if (HoldsTopicOf(failure)) return absl::OkStatus();
   return errors::TopicNotFound(absl::StrCat("shard '", context_.options.name, "' does not have topic '", failure.topic,
                                             "', and takes none of its retries"));
@@ -255,7 +255,7 @@ absl::Status FailedMessages::CheckShard(const Failure& failure) const {
 
 // A shard that is drained stores only what comes from the topics that it still has.
 absl::Status FailedMessages::CheckIsOpen(const Failure& failure, const absl::StatusOr<Topic*>& store) const {
-  if (!store.ok() || !failure.may_be_of_other_shard) return store.status();
+  if (!store.ok() || !failure.is_sent_as_copy) return store.status();
   const bool is_from_here = HoldsTopicOf(failure) && !failure.topic.starts_with(kRetryPrefix);
   if (is_from_here || index::FindClosed((*store)->definition, context_.options.name) == nullptr)
     return absl::OkStatus();
@@ -282,6 +282,12 @@ void FailedMessages::StoreRetry(const Failure& failure, absl::Duration delay, st
   definitions_.WithRetryTopic(failure.group, [this, failure, due_ms, record = std::move(record),
                                               done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
     if (absl::Status open = CheckIsOpen(failure, topic); !open.ok()) return std::move(done)(std::move(open));
+    if (!failure.is_sent_as_copy) {
+      const uint64_t generation = SourceOfCopy(*ParseMessageRecord(record), failure.group).generation;
+      done = waiting_.Add({failure.place->entry.position.value, (*topic)->definition.topic_id, generation},
+                          absl::ToUnixMillis(context_.env.clock.Now()), due_ms, std::move(done));
+      if (done == nullptr) return;
+    }
     Sender::Hold(context_, **topic, HeldKind::kTimed, due_ms, std::move(record),
                  [done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
                    std::move(done)(placed.status());

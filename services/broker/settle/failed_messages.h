@@ -15,6 +15,7 @@
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/settle/dead_letters.h"
+#include "services/broker/settle/waiting_retries.h"
 
 namespace fulmar::broker {
 
@@ -49,7 +50,7 @@ class FailedMessages {
     uint64_t generation = 0;
     int32_t delay_level = 0;
     int32_t client_retries = -1;
-    bool may_be_of_other_shard = false;
+    bool is_sent_as_copy = false;               // so its original may lie on another shard
     std::optional<Place> place = std::nullopt;  // of the message that has failed, if that is known
     std::string client_id = {};
     IfExpired if_expired = IfExpired::kEnd;
@@ -78,6 +79,7 @@ class FailedMessages {
   ShardContext& context_;
   AutoCreate& definitions_;
   Consumers& consumers_;
+  WaitingRetries waiting_;
   absl::btree_map<std::pair<int64_t, uint64_t>, int32_t> broadcast_failures_;  // by position and member
 };
 

@@ -51,6 +51,13 @@ class ShardRetriesTest : public testing::Test {
   void Fail(const std::string& topic, const std::vector<std::string>& bodies) {
     Fail(ShardWorld::MakeSend(topic, bodies, ""));
   }
+  LogPosition FailOnce(const std::string& topic, int32_t level = 0) {
+    const SendCommand send = ShardWorld::MakeSend(topic, {"m"}, "");
+    const auto sent = world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(send, done); }).value();
+    EXPECT_EQ(HandBack(topic, sent.front().position, level), absl::OkStatus());
+    MoveTo(topic, sent.front().offset + 1);
+    return sent.front().position;
+  }
   std::vector<Delivered> Receive(const std::string& topic, ReceiveCommand command = {}) {
     command.wait = absl::Seconds(15);
     return world.Receive(topic, "g", std::move(command)).value_or(std::vector<Delivered>());
@@ -205,6 +212,41 @@ TEST_F(ShardRetriesTest, RetriesEndWithTheirSubscriptionAndThoseOfTheNextOneDoNo
   EXPECT_THAT(Consume("t"), ElementsAre("new"));
   EXPECT_THAT(Consume("u"), ElementsAre("stays"));
   EXPECT_EQ(world.counts.expired, 0U);
+}
+
+TEST_F(ShardRetriesTest, AMessageThatSeveralMembersHandBackGetsOneRetry) {
+  const LogPosition position = FailOnce("t");
+  int answers = 0;
+  const FailedMessage failed{.client = {.client_id = "b"}, .group = "g", .topic = "t", .position = position};
+
+  EXPECT_EQ(HandBack("t", position), absl::OkStatus());
+  world.scheduler.RunFor(absl::Seconds(12));
+  EXPECT_THAT(Consume("t"), ElementsAre("m"));
+
+  // That retry is over, so these get a new one. The second member asks before it is stored.
+  for (int i = 0; i < 2; ++i)
+    world.shard->SendBack(failed, [&](const absl::Status& end) { answers += end.ok() ? 1 : 0; });
+  world.scheduler.RunFor(absl::Seconds(12));
+  EXPECT_EQ(answers, 2);
+  EXPECT_THAT(Consume("t"), ElementsAre("m"));
+}
+
+TEST_F(ShardRetriesTest, ALateRetryDoesNotStandInForAnEarlyOne) {
+  const LogPosition position = FailOnce("t", /*level=*/18);
+
+  EXPECT_EQ(HandBack("t", position), absl::OkStatus());
+
+  EXPECT_THAT(Consume("t"), ElementsAre("m"));
+}
+
+TEST_F(ShardRetriesTest, ARetryThatHasLostItsSubscriptionStandsInForNone) {
+  const LogPosition position = FailOnce("t");
+  DeleteSubscription(51);
+  MoveTo("t", 1);
+
+  EXPECT_EQ(HandBack("t", position), absl::OkStatus());
+
+  EXPECT_THAT(Consume("t"), ElementsAre("m"));
 }
 
 // Version 0.2.0 stored only the id of the topic, and the mirror names no id either.
