@@ -32,6 +32,7 @@ fulmar_library(fulmar_classic
     base/counted_refusal.cc
     admin/copy_calls.cc
     send/held_calls.cc
+    base/held_calls.cc
     base/kept_ends.cc
     admin/lookup_calls.cc
     base/message_reads.cc

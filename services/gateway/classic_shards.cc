@@ -103,15 +103,38 @@ struct Asked {
 }  // namespace
 
 ClassicShards::ClassicShards(const classic::CallTable& calls, ClassicClients& clients, ShardsClient& leaders,
-                             registry::ShardDirectory& directory)
+                             registry::ShardDirectory& directory, absl::Duration all_heard)
     : clients_(clients),
       leaders_(leaders),
       directory_(directory),
+      clock_(calls.clock()),
+      all_heard_(all_heard),
       ends_(std::make_shared<classic::KeptEnds>(
           calls, [this](classic::Call call, classic::Reply reply) { PassOnce(std::move(call), std::move(reply)); })) {}
 
 void ClassicShards::Pass(classic::Call call, classic::Reply reply) {
-  if (call.request.code != classic::kEndTransaction) return PassOnce(std::move(call), std::move(reply));
+  if (call.request.code == classic::kEndTransaction) return PassEnd(std::move(call), std::move(reply));
+  if (early_.empty() && KnowsShardsFor(call)) return PassOnce(std::move(call), std::move(reply));
+  classic::Session& session = *call.session;
+  early_.Try(session, [this, call = std::move(call), reply = std::move(reply)]() mutable {
+    if (!KnowsShardsFor(call)) return false;
+    PassOnce(std::move(call), std::move(reply));
+    return true;
+  });
+}
+
+bool ClassicShards::KnowsShardsFor(const classic::Call& call) {
+  if (clock_.Steady() >= all_heard_) return true;
+  const Reach reach = ReachOf(call.request.code);
+  if (const std::string named = ShardNamedIn(call.request); reach == Reach::kNamed && !named.empty())
+    return Knows(*call.session, std::string(registry::ShardInName(named)));
+  // A tool would take the answers of some shards for those of all.
+  if (reach != Reach::kNamed && reach != Reach::kAll && reach != Reach::kAny) return false;
+  const size_t known = directory_.Shards({}).size();
+  return known > 0 && known >= directory_.CountShards();
+}
+
+void ClassicShards::PassEnd(classic::Call call, classic::Reply reply) {
   const std::string shard(registry::ShardInName(ShardNamedIn(call.request)));
   // One that names none of several shards would only hold up others.
   if (shard.empty() && directory_.Shards({}).size() > 1) return PassOnce(std::move(call), std::move(reply));

@@ -27,8 +27,9 @@ namespace fulmar::gateway {
 // Borrows: everything given. Threads: the loop's.
 class ClassicShards {
  public:
+  // Until the steady time `all_heard`, the directory may lack running shards, and calls wait for those that they need.
   ClassicShards(const classic::CallTable& calls, ClassicClients& clients, ShardsClient& leaders,
-                registry::ShardDirectory& directory);
+                registry::ShardDirectory& directory, absl::Duration all_heard = -absl::InfiniteDuration());
 
   void Pass(classic::Call call, classic::Reply reply);
 
@@ -36,6 +37,8 @@ class ClassicShards {
   using Names = std::vector<std::string>;
 
   bool Knows(const classic::Session& session, const std::string& shard);
+  bool KnowsShardsFor(const classic::Call& call);
+  void PassEnd(classic::Call call, classic::Reply reply);
   void PassOnce(classic::Call call, classic::Reply reply);
   void PassToNamed(const std::string& shard, classic::Call call, classic::Reply reply);
   void PassUnnamed(const Names& all, classic::Call call, classic::Reply reply);
@@ -48,6 +51,9 @@ class ClassicShards {
   ClassicClients& clients_;
   ShardsClient& leaders_;
   registry::ShardDirectory& directory_;
+  common::Clock& clock_;
+  const absl::Duration all_heard_;
+  classic::HeldCalls early_;
   const std::shared_ptr<classic::KeptEnds> ends_;
   // For each client, how many shards have had a question, by its hash.
   absl::flat_hash_map<const classic::Session*, absl::flat_hash_map<size_t, size_t>> turns_;

@@ -16,10 +16,17 @@ class RemoteAnnounceSink::Stream final : public common::ClientStream<v1::Announc
  public:
   Stream(common::RpcClient& registry, const Reactions& reactions) : ClientStream(registry, "Announce"), on_replicas_(reactions.on_replicas) {}
 
-  // False when the stream has ended or still works on more than a few earlier announcements (a registry that hangs).
+  // A registry that restarts gets this stream as soon as it is back. The problem of `failed` stays until then.
+  void AwaitRegistryOf(const Stream& failed) {
+    context().set_wait_for_ready(true);
+    std::string problem = failed.problem();
+    absl::MutexLock lock(&mutex_);
+    problem_ = std::move(problem);
+  }
+
   // Many topics go in several messages, because the registry takes each in one step.
-  bool Announce(v1::Announcement announcement, bool last) {
-    if (ended() || unwritten() >= kMaxWaiting + most_pieces_) return false;
+  void Announce(v1::Announcement announcement, bool last) {
+    if (!is_usable()) return Cancel();  // the next period opens a new one
     google::protobuf::RepeatedPtrField<v1::AnnouncedTopic> topics;
     topics.Swap(announcement.mutable_topics());
     most_pieces_ = std::max(most_pieces_, topics.size() / kTopicsInPiece);
@@ -35,8 +42,9 @@ class RemoteAnnounceSink::Stream final : public common::ClientStream<v1::Announc
     }
     if (last) WriteLast(announcement);
     else Write(announcement);
-    return true;
   }
+  // False when the stream has ended or still works on more than a few earlier announcements (a registry that hangs).
+  bool is_usable() const { return !ended() && unwritten() < kMaxWaiting + most_pieces_; }
   bool ended() const {
     absl::MutexLock lock(&mutex_);
     return ended_;
@@ -89,19 +97,19 @@ RemoteAnnounceSink::~RemoteAnnounceSink() {
 }
 
 bool RemoteAnnounceSink::TakeFresh() {
-  if (stream_ != nullptr) Report(stream_->problem());
-  if (stream_ != nullptr && !stream_->ended()) {
-    if (!stream_->refused()) return false;
-    stream_->Cancel();
+  if (stream_ != nullptr) {
+    Report(stream_->problem());
+    if (stream_->is_usable() && !stream_->refused()) return false;
   }
-  stream_ = std::make_shared<Stream>(registry_, reactions_);
+  const std::shared_ptr<Stream> last = std::exchange(stream_, std::make_shared<Stream>(registry_, reactions_));
+  // Only a stream that does not wait can tell why it fails. So one that has waited in vain is followed by such a one.
+  if (last != nullptr) last->ended() ? stream_->AwaitRegistryOf(*last) : last->Cancel();
   stream_->Start();
   return true;
 }
 
 void RemoteAnnounceSink::Send(const Announcement& announcement) {
-  if (stream_ == nullptr) return;
-  if (!stream_->Announce(ToProto(announcement), /*last=*/false)) stream_->Cancel();  // the next period opens a new one
+  if (stream_ != nullptr) stream_->Announce(ToProto(announcement), /*last=*/false);
 }
 
 void RemoteAnnounceSink::Leave(const std::string& shard, uint64_t replica, uint64_t log) {

@@ -1,6 +1,9 @@
-"""The routes that classic clients get from a registry that has just started."""
+"""The routes and answers that classic clients get from a registry that has just started."""
+
+import signal
 
 from classic_consumer import ROUTE, Consumer
+from classic_producer import Producer
 from harness import case, check, free_address, until
 
 
@@ -21,6 +24,22 @@ def _(context):
         client = Consumer(registry, "g", language="GO")
         answer = client.ask(ROUTE, topic=topic)
         check(answer[0] == 0 and b"shard-0" in client.body, topic, answer)
+
+
+@case("classic first routes: a gateway that has just started takes the sends of clients that have a route", gate=True)
+def _(context):
+    offset = context.server(role="offset", endpoint=free_address())
+    flags = ("--registry.offset_endpoints=" + offset.listen, "--registry.route_mode=gateway")
+    gateway = context.server(*flags, role="registry", endpoint=free_address())
+    context.server("--broker.offset_endpoints=" + offset.listen, "--broker.registries=" + gateway.listen, role="broker")
+    until(lambda: gateway.cluster()["shards"], 10, "the broker is known")
+    gateway.ctl("topic", "create", "t")
+
+    for number, sign in enumerate((signal.SIGTERM, signal.SIGKILL)):
+        gateway.stop(sign)
+        gateway.start()
+        sent = Producer(gateway, language="GO").store("t", b"early")
+        check(int(sent.fields["queueOffset"]) == number, sent)
 
 
 @case("classic first routes: a registry without brokers says so")

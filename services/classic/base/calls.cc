@@ -63,6 +63,18 @@ void CallTable::Add(RequestCode code, Handler handler) {
                absl::StrCat("two handlers for request code ", code));
 }
 
+void CallTable::HoldUntil(RequestCode code, std::function<bool(absl::Duration came)> may_run) {
+  Handler& added = handlers_.at(code);
+  added = [this, run = std::move(added), may_run = std::move(may_run)](Call call, Reply reply) {
+    Session& from = *call.session;
+    held_.Try(from, [&, came = clock_.Steady(), call = std::move(call), reply = std::move(reply)]() mutable {
+      if (!may_run(came)) return false;
+      run(std::move(call), std::move(reply));
+      return true;
+    });
+  };
+}
+
 void CallTable::CountCut(const Session& session, const absl::Status& why) const {
   if (refusals_ != nullptr) refusals_->CountCut(why, session.peer().ToText(), NameOfClient(session));
 }
@@ -84,25 +96,19 @@ security::Caller CallTable::Admit(const Call& call) const {
 }
 
 void CallTable::Serve(std::shared_ptr<Session> session, Frame request, std::function<void(Frame)> write) {
-  Serve({.request = std::move(request), .session = std::move(session), .caller = {}}, std::move(write));
-}
-
-// Its memory goes with the connection.
-void CallTable::AwaitKeys(Call call, std::function<void(Frame)> write) {
-  using Waiting = std::pair<Call, std::function<void(Frame)>>;
-  const auto waiting = std::make_shared<Waiting>(std::move(call), std::move(write));
-  waiting->first.session->Keep(waiting);
-  loop_.After(security::Caller::kKeysPause, [this, weak = std::weak_ptr(waiting)] {
-    const std::shared_ptr<Waiting> still = weak.lock();
-    if (still == nullptr) return;
-    still->first.session->Drop(still);
-    Serve(std::move(still->first), std::move(still->second));
+  Session& from = *session;
+  Call call{.request = std::move(request), .session = std::move(session), .caller = {}};
+  call.caller = Admit(call);
+  if (!call.caller.awaits_keys_since()) return ServeAdmitted(std::move(call), std::move(write));
+  without_keys_.Try(from, [this, call = std::move(call), write = std::move(write)]() mutable {
+    call.caller = Admit(call);
+    if (call.caller.awaits_keys_since()) return false;
+    ServeAdmitted(std::move(call), std::move(write));
+    return true;
   });
 }
 
-void CallTable::Serve(Call call, std::function<void(Frame)> write) {
-  call.caller = Admit(call);
-  if (call.caller.awaits_keys_since()) return AwaitKeys(std::move(call), std::move(write));
+void CallTable::ServeAdmitted(Call call, std::function<void(Frame)> write) {
   const Frame& request = call.request;
   Reply reply = [this, form = request.form, opaque = request.opaque, is_one_way = request.is_one_way,
                  penalty = call.caller.penalty(), overlooks = OverlooksRefusals(*call.session, request),

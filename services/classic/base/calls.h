@@ -15,6 +15,7 @@
 #include "services/broker/api/shard.h"
 #include "services/broker/filter/filter_cache.h"
 #include "services/classic/base/answer.h"
+#include "services/classic/base/held_calls.h"
 #include "services/classic/base/session.h"
 #include "services/classic/wire/frame.h"
 #include "services/common/security/access_control.h"
@@ -101,6 +102,8 @@ class CallTable {
 
   // One handler for each code.
   void Add(RequestCode code, Handler handler);
+  // Calls wait for the handler that was added until `may_run` is true. It gets the steady time at which the call came.
+  void HoldUntil(RequestCode code, std::function<bool(absl::Duration came)> may_run);
   void AddWatcher(ConsumerWatcher& watcher) { watchers_.push_back(&watcher); }
   const std::vector<ConsumerWatcher*>& watchers() const { return watchers_; }
   void CountRefusalsIn(v2edge::Refusals& refusals) { refusals_ = &refusals; }
@@ -116,8 +119,7 @@ class CallTable {
  private:
   // `call.caller` is what an earlier try has given.
   security::Caller Admit(const Call& call) const;
-  void Serve(Call call, std::function<void(Frame)> write);
-  void AwaitKeys(Call call, std::function<void(Frame)> write);
+  void ServeAdmitted(Call call, std::function<void(Frame)> write);
   void AwaitTurn(Call call, Reply reply);
   void Run(Call call, Reply reply);
 
@@ -128,6 +130,7 @@ class CallTable {
   absl::flat_hash_map<int32_t, Handler> handlers_;
   std::vector<ConsumerWatcher*> watchers_;
   Handler others_;
+  HeldCalls without_keys_, held_;
   v2edge::Refusals* refusals_ = nullptr;
 };
 

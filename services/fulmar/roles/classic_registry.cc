@@ -23,9 +23,9 @@ namespace {
 
 constexpr absl::Duration kForAnswers = absl::Milliseconds(250);
 // Go waits 6 s for a route, and its Start() fails if it is refused.
-constexpr absl::Duration kLongestRouteWait = absl::Seconds(5), kRoutePause = absl::Milliseconds(50);
-// Brokers announce themselves every 2 s. If none has done so by this time, clients are better told at once.
-constexpr absl::Duration kFirstBrokerDue = absl::Seconds(3);
+constexpr absl::Duration kLongestRouteWait = absl::Seconds(5);
+// Brokers announce themselves every 2 s. Calls no longer wait for one that has not done so by this time.
+constexpr absl::Duration kBrokersHeard = absl::Seconds(3);
 
 // What has to be known before a route is right.
 class WhenReady final : public registry::ShardDirectory {
@@ -62,23 +62,23 @@ bool TakesEverything(const ProcessOptions& options) {
 
 }  // namespace
 
-ClassicRegistry::Part::Part(ClassicRegistry& all, common::EventLoop& loop, index::DefinitionStore& definitions,
-                            gateway::ShardsClient& leaders)
+ClassicRegistry::Part::Part(ClassicRegistry& all, common::EventLoop& loop, registry::ShardDirectory& directory,
+                            index::DefinitionStore& definitions, gateway::ShardsClient& leaders)
     : calls(loop, all.process_.machine().clock, &all.process_.access(), all.bounds_),
       passed(leaders, loop, calls.clock()),
-      shards(calls, passed, leaders, *all.directory_) {
+      shards(calls, passed, leaders, directory, all.started_ + kBrokersHeard) {
   const ProcessOptions& options = all.process_.options();
   const bool is_gateway = TakesEverything(options);
-  routes = classic::RouteHandler(loop, *all.directory_,
-                                 {.auto_create_topics = options.definitions.auto_create_topics,
-                                  .auto_create_queues = options.definitions.auto_create_queues,
-                                  .takes_everything = is_gateway,
-                                  .advertised = ToldAddress(options)});
-  calls.Add(classic::kGetRouteInfoByTopic, [this, &all](classic::Call call, classic::Reply reply) {
-    all.GiveRoute(std::move(call), std::move(reply), calls.clock().Steady() + kLongestRouteWait);
-  });
+  calls.Add(classic::kGetRouteInfoByTopic,
+            classic::RouteHandler(loop, *all.directory_,
+                                  {.auto_create_topics = options.definitions.auto_create_topics,
+                                   .auto_create_queues = options.definitions.auto_create_queues,
+                                   .takes_everything = is_gateway,
+                                   .advertised = ToldAddress(options)}));
   classic::AddNameServerCalls(calls, loop, definitions, "DefaultCluster",
                               [&all](const classic::Session& session) { return all.BrokersFor(session); });
+  for (const classic::RequestCode code : {classic::kGetRouteInfoByTopic, classic::kGetBrokerClusterInfo})
+    calls.HoldUntil(code, [&all](absl::Duration came) { return all.HasWaitedForShards(came); });
   calls.CountRefusalsIn(all.process_.refusals());
   calls.AddForOthers([this, &all, is_gateway](classic::Call call, classic::Reply reply) {
     is_gateway ? shards.Pass(std::move(call), std::move(reply)) : all.StandIn(std::move(call), std::move(reply));
@@ -96,7 +96,7 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
                                                       &process.access())),
       server_(process.machine().metrics),
       parts_(process.server().loops(),
-             [&](common::EventLoop& loop) { return Part(*this, loop, definitions, shards.of(loop)); }) {
+             [&](common::EventLoop& loop) { return Part(*this, loop, directory, definitions, shards.of(loop)); }) {
   TakeClassicConnections(process, server_);
   const ProcessOptions& options = process.options();
   const std::string here = DescribeToldAddress(ToldAddress(options));
@@ -105,20 +105,10 @@ ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& dir
               {"told_address", TakesEverything(options) ? here : "those that the brokers advertise"}});
 }
 
-void ClassicRegistry::GiveRoute(classic::Call call, classic::Reply reply, absl::Duration until) {
-  const Part& part = parts_.here();
-  const absl::Duration now = part.calls.clock().Steady();
-  if (is_ready_ || now >= until || (directory_->CountShards() == 0 && now >= started_ + kFirstBrokerDue))
-    return part.routes(std::move(call), std::move(reply));
-  // Its memory goes with the connection.
-  const auto waiting = std::make_shared<std::pair<classic::Call, classic::Reply>>(std::move(call), std::move(reply));
-  waiting->first.session->Keep(waiting);
-  part.calls.loop().After(kRoutePause, [this, until, weak = std::weak_ptr(waiting)] {
-    const auto still = weak.lock();
-    if (still == nullptr) return;
-    still->first.session->Drop(still);
-    GiveRoute(std::move(still->first), std::move(still->second), until);
-  });
+bool ClassicRegistry::HasWaitedForShards(absl::Duration since) const {
+  const absl::Duration now = process_.machine().clock.Steady();
+  return is_ready_ || now >= since + kLongestRouteWait ||
+         (directory_->CountShards() == 0 && now >= started_ + kBrokersHeard);
 }
 
 std::map<std::string, std::string> ClassicRegistry::BrokersFor(const classic::Session& session) const {

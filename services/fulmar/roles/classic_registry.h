@@ -36,18 +36,17 @@ class ClassicRegistry {
  private:
   // The handlers of one loop, and the lines of its clients.
   struct Part {
-    Part(ClassicRegistry& all, common::EventLoop& loop, index::DefinitionStore& definitions,
-         gateway::ShardsClient& leaders);
+    Part(ClassicRegistry& all, common::EventLoop& loop, registry::ShardDirectory& directory,
+         index::DefinitionStore& definitions, gateway::ShardsClient& leaders);
     classic::CallTable calls;
     gateway::ClassicClients passed;
     gateway::ClassicShards shards;
-    classic::CallTable::Handler routes;
   };
 
   // Where each shard is for this client.
   std::map<std::string, std::string> BrokersFor(const classic::Session& session) const;
-  // Answers once the registry is ready, or refuses at `until`, which is steady time.
-  void GiveRoute(classic::Call call, classic::Reply reply, absl::Duration until);
+  // Whether a question about shards is due: the registry is ready, or should refuse it before the client gives up.
+  bool HasWaitedForShards(absl::Duration since) const;
   void StandIn(classic::Call call, classic::Reply reply);
   void PassMessage(classic::Call call, classic::Reply reply);
 
