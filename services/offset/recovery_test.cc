@@ -75,6 +75,17 @@ class RecoveryTest : public ::testing::Test {
   const index::ShardLog a_ = LogOf("a", 0xa), b_ = LogOf("b", 0xb);
 };
 
+TEST(RecoveryOfOldBrokersTest, ANewShardThatCannotSayThatItIsEmptyIsNoSignOfALoss) {
+  OffsetNode node(sim::TestSeed());
+  ASSERT_TRUE(node.Start().ok());
+  index::ShardLog old("a", 0xa, "a:8081");
+  old.format_version = old.newest_format_version = 1;
+
+  ASSERT_TRUE(node.Claim(old, 1).ok());
+
+  EXPECT_TRUE(node.EnsureTopic("t").ok());
+}
+
 TEST_F(RecoveryTest, ARestoredServiceChangesNothingUntilEveryShardHasReported) {
   StartCluster();
   Recover();
