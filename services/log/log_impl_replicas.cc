@@ -267,7 +267,8 @@ void LogImpl::OnReadForLaggards(LogIndex first, absl::StatusOr<ColdReader::Run> 
     // Never spread; another replica may have it whole.
     pause = kAfterDamage;
     unreadable_ = first;
-    FULMAR_LOG_EVERY(absl::Seconds(10), kError, "log_damaged", {{"shard", options_.shard_name}, {"error", run.status()}});
+    FULMAR_LOG_EVERY(absl::Seconds(10), kError, absl::IsDataLoss(run.status()) ? "log_damaged" : "log_unreadable",
+                     {{"shard", options_.shard_name}, {"error", run.status()}});
     // Nothing can be committed behind an entry that this leader cannot pass on, and the others elect nobody while they hear from it.
     if (absl::IsDataLoss(run.status()) && role_ == RaftRole::kLeader && first > committed_) Fault(run.status());
   }
