@@ -128,6 +128,7 @@ def _(context):
         body = str(len(sent))
         until(lambda: shards.registry.run_ctl("send", "t", body).returncode == 0, 60, "a send")
         sent.append(body)
+        shards.offset.await_recovery()
         shards.ctl("group", "create", f"g{body}")
         for server in servers.values():
             newest = 2 * len(sent) - 2 + (server is shards.offset)

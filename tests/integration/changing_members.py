@@ -338,13 +338,19 @@ def _(context):
 
 @case("servers of another cluster, with their data or without our secret, are refused and harm nothing")
 def _(context):
+    def await_identity(machines):
+        files = [machine.servers["offset"].data / "offset/log/members" for machine in machines.all]
+        until(lambda: all(one.exists() and one.read_text().startswith("cluster:") for one in files), SECONDS, "an id")
+
     others = Machines(context)
+    await_identity(others)
     others.registry.ctl("topic", "create", "theirs")
     for machine in others.all:  # Their terms get ahead of ours.
         others.lead_with(machine)
     for machine in others.all:
         machine.kill()
     cluster = Machines(context, with_users(context))
+    await_identity(cluster)
     cluster.registry.ctl("send", "t", "ours")
     lost = cluster.all.pop(0)
     lost.kill()

@@ -256,8 +256,8 @@ def _(context):
     slow_head.sendall(b"GET / HT")
     uploads = [connect(server) for _ in range(9)]
     answers = []
-    for upload in uploads:
-        upload.sendall(head("SendMessage", f"Content-Length: {8 << 20}", "Expect: 100-continue"))
+    for upload in uploads:  # Their heads count too.
+        upload.sendall(head("SendMessage", f"Content-Length: {(8 << 20) - 4096}", "Expect: 100-continue"))
         answers.append(int(upload.recv(1000).split()[1]))
     same(answers, [100] * 8 + [429], "64 MiB in all")
     Api(server)("ListTopics")

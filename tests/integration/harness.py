@@ -138,6 +138,10 @@ class Server(Process):
         check(done.returncode in (0, 7, 8), f"cluster status: exit {done.returncode}: {done.stderr.strip()[:500]}")
         return json.loads(done.stdout)
 
+    def await_recovery(self):
+        """Until every shard has reported to an offset service that has lost data."""
+        until(lambda: all(one["code"] != "offset_recovering" for one in self.cluster()["troubles"]), START_SECONDS, "all shards have reported")
+
     def receive(self, topic, group, count, wait="5s"):
         """So many messages in the order of their coming, each acknowledged. `wait`: for each answer."""
         got = []

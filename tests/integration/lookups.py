@@ -3,7 +3,7 @@ import signal
 
 from harness import case, check, same, until
 
-USAGE, NOT_FOUND, CONFLICT, NO_ANSWER = 2, 3, 4, 5
+USAGE, NOT_FOUND, CONFLICT, INCOMPLETE = 2, 3, 4, 7
 
 
 def ids(messages):
@@ -144,4 +144,4 @@ def _(context):
     rest = registry.lines("message", "find", "t", "--max", 1000, *first.stderr.split("there may be more: ")[1].split())
     same(ids(rest), sent[5:], "the next page goes on")
     brokers[0].stop()
-    check("'one'" in registry.ctl("message", "find", "t", status=NO_ANSWER), "a shard that is away is named: half a list is none")
+    check("shard one is missing" in registry.ctl("message", "find", "t", status=INCOMPLETE), "a shard that is away is named")

@@ -31,10 +31,7 @@ def give_up(shards, *names):
         accept = ("shard", "accept-loss", name)
         until(lambda accept=accept: shards.offset.run_ctl(*accept).returncode == 0, MOVE_SECONDS, f"{name} is missed")
 
-    def is_recovering():
-        return any(one["code"] == "offset_recovering" for one in shards.offset.cluster()["troubles"])
-
-    until(lambda: not is_recovering(), MOVE_SECONDS, "the other shards have reported")
+    shards.offset.await_recovery()
     until(lambda: shards.registry.run_ctl("group", "list").returncode == 0, MOVE_SECONDS, "the registry reaches it")
 
 
