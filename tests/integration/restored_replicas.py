@@ -54,6 +54,7 @@ for each in ("broker", "offset"):
         restore(context, restored, "--partial")  # no leader can say how far the log is
         restored.start()
         until(lambda: cluster.registry.run_ctl("send", "t", "first").returncode == 0, FILL_SECONDS, "it serves")
+        cluster.registry.await_recovery()
         cluster.ctl("group", "create", "new")
 
         for other in others:
