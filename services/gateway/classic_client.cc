@@ -35,9 +35,7 @@ bool MayRepeat(const classic::Frame& request) {
 
 // Clients wait only a second for locks. Java's then closes its connection, and so leaves its groups on all shards.
 absl::Duration PatienceFor(const classic::Frame& request) {
-  const bool is_lock =
-      request.code == classic::kLockBatchMessageQueue || request.code == classic::kUnlockBatchMessageQueue;
-  return is_lock ? absl::Milliseconds(600) : ClassicClients::kPatience;
+  return IsAboutLocks(request) ? absl::Milliseconds(600) : ClassicClients::kPatience;
 }
 
 // The client asks again at once, with all its time before it.

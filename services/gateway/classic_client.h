@@ -15,6 +15,10 @@ namespace fulmar::gateway {
 
 class ClassicLine;
 
+inline bool IsAboutLocks(const classic::Frame& request) {
+  return request.code == classic::kLockBatchMessageQueue || request.code == classic::kUnlockBatchMessageQueue;
+}
+
 // Passes on what RocketMQ's classic clients say to a registry, as if each had connected to the shard itself. A client
 // has a line of its own to the leader of each shard that it uses. When another one leads, it gets the client's last
 // heartbeat and whatever is not answered yet; so a message can be stored twice, as when a producer repeats a send.

@@ -236,20 +236,24 @@ class ClassicShardsTest : public ClassicClientTest, public registry::ShardDirect
 
   void AddShard() { Announce(second_.port(), 1, "shard-1"); }
   classic::Answer Pass(classic::Frame request, const std::string& field = "", const std::string& value = "") {
+    return Await(*Begin(chooser_, std::move(request), field, value));
+  }
+  std::shared_ptr<Asked> Begin(ClassicShards& chooser, classic::Frame request, const std::string& field,
+                               const std::string& value) {
     if (!field.empty()) request.fields.Add(field, value);
-    const auto asked = std::make_shared<Asked>();
+    auto asked = std::make_shared<Asked>();
     OnLoop([&] {
-      chooser_.Pass({.request = std::move(request), .session = session_, .caller = {}},
-                    [asked](classic::Answer answer) {
-                      asked->answer = std::move(answer);
-                      asked->done.Notify();
-                    });
+      chooser.Pass({.request = std::move(request), .session = session_, .caller = {}}, [asked](classic::Answer answer) {
+        asked->answer = std::move(answer);
+        asked->done.Notify();
+      });
     });
-    return Await(*asked);
+    return asked;
   }
 
   classic::CallTable calls_{server_->data_plane(), clock_, nullptr};
   ClassicShards chooser_{calls_, *clients_, *shards_, *this};
+  ClassicShards starting_{calls_, *clients_, *shards_, *this, /*all_heard=*/absl::InfiniteDuration()};
 };
 
 TEST_F(ClassicShardsTest, ARequestAboutAQueueGoesToTheShardThatItNames) {
@@ -260,6 +264,27 @@ TEST_F(ClassicShardsTest, ARequestAboutAQueueGoesToTheShardThatItNames) {
   EXPECT_EQ(Pass({.code = classic::kPullMessage}, "bname", "shard-0").remark, "first");
   EXPECT_EQ(Pass({.code = classic::kSendMessageV2}, "n", "shard-1").remark, "second");
   EXPECT_EQ(Pass({.code = classic::kLockBatchMessageQueue, .body = locks}).remark, "second");
+}
+
+TEST_F(ClassicShardsTest, AfterAStartCallsWaitForTheirShardButLocksDoNot) {
+  const common::SharedBytes locks(std::string(R"({"mqSet":[{"brokerName":"shard-1"}]})"));
+  const auto send = Begin(starting_, {.code = classic::kSendMessageV2}, "n", "shard-1");
+  const auto lock = Begin(starting_, {.code = classic::kLockBatchMessageQueue, .body = locks}, "", "");
+  EXPECT_EQ(Await(*lock).code, classic::kServiceNotAvailable);
+
+  AddShard();
+
+  EXPECT_EQ(Await(*send).remark, "second");
+}
+
+TEST_F(ClassicShardsTest, AfterAStartTheFirstShardIsNotTakenForTheOnlyOne) {
+  const auto pull = Begin(starting_, {.code = classic::kPullMessage, .language = classic::kGo}, "topic", "elsewhere");
+
+  OnLoop([this] { EXPECT_TRUE(clients_->ShardsOf(*session_).empty()); });
+
+  AddShard();
+  Pass({.code = classic::kPullMessage}, "bname", "shard-1");
+  EXPECT_EQ(Await(*pull).remark, "second");
 }
 
 TEST_F(ClassicShardsTest, NoShardIsGuessed) {

@@ -114,7 +114,9 @@ ClassicShards::ClassicShards(const classic::CallTable& calls, ClassicClients& cl
 
 void ClassicShards::Pass(classic::Call call, classic::Reply reply) {
   if (call.request.code == classic::kEndTransaction) return PassEnd(std::move(call), std::move(reply));
-  if (early_.empty() && KnowsShardsFor(call)) return PassOnce(std::move(call), std::move(reply));
+  // Clients wait only a second for a lock, and ask again by themselves.
+  if (IsAboutLocks(call.request) || (early_.empty() && KnowsShardsFor(call)))
+    return PassOnce(std::move(call), std::move(reply));
   classic::Session& session = *call.session;
   early_.Try(session, [this, call = std::move(call), reply = std::move(reply)]() mutable {
     if (!KnowsShardsFor(call)) return false;
@@ -130,6 +132,10 @@ bool ClassicShards::KnowsShardsFor(const classic::Call& call) {
     return Knows(*call.session, std::string(registry::ShardInName(named)));
   // A tool would take the answers of some shards for those of all.
   if (reach != Reach::kNamed && reach != Reach::kAll && reach != Reach::kAny) return false;
+  // A client that names no shards stays with its first one, so that must be the one which has its topic.
+  if (!classic::NamesShards(call.request.language, call.request.version) && clients_.ShardsOf(*call.session).empty() &&
+      leaders_.NamesOfHolders(std::string(call.fields().Text(call.fields().Has("b") ? "b" : "topic"))).empty())
+    return false;
   const size_t known = directory_.Shards({}).size();
   return known > 0 && known >= directory_.CountShards();
 }

@@ -38,8 +38,9 @@ void Recovery::OnClaim(const index::ShardLog& shard, Term term) {
   const bool is_back = record_.given_up.erase(shard.name) > 0;
   // The first release names no log, and has no report to wait for.
   if (shard.log == 0) return OnReported(shard.name);
-  // Version 0.1.0 does not say whether it is empty. If it is not, its reminders show the loss.
-  const bool may_be_new = shard.is_empty || shard.newest_format_version < kFormatWithSubscriptions;
+  // Version 0.1.0 does not say whether it is empty. So it is taken for new, unless a loss is already known.
+  const bool may_be_new =
+      shard.is_empty || (shard.newest_format_version < kFormatWithSubscriptions && Awaited().empty());
   if (!is_back && (may_be_new || state_.ClaimOf(shard.name).has_value())) return;
   record_.knows_why = record_.knows_why || is_back;
   reported_.erase(shard.name);

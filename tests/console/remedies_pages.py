@@ -167,7 +167,7 @@ def _(context):
     member.rebalance()
     same(len(member.pull("orders", 0).messages), 1)
     with opened(context, api.address, "groups?name=billing", expected="400") as tab:
-        tab.click("Skip the message", within=tab.main.locator(".notice"))
+        tab.click("Skip the message", within=tab.main.get_by_role("row").filter(has_text="Fetched"))
         tab.dialog.get_by_role("checkbox").uncheck()
         tab.sees("No other message is skipped or repeated.", within=tab.dialog)
         api.send("orders", "comes meanwhile")

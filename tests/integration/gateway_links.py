@@ -81,7 +81,8 @@ def _(context):
 
     for number in range(4):
         check_round_trip(shards.registry, f"m{number}")
-    same(shards.places("t"), {"a": 2, "b": 2})
+    places = shards.places("t")  # Each loop of the gateway takes its own turns.
+    check(places["a"] > 0 and places["b"] > 0 and sum(places.values()) == 4, places)
     end = publish(shards.registry, batch("a"))[1]
     same(end[:2], (UNIMPLEMENTED, 0))
     check("too old" in end.text, end)
