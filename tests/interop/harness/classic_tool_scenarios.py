@@ -40,7 +40,7 @@ def classic_requests_are_replied_to_on_several_shards(c):
     check_replies(c, c.topic(queues=1))
 
 
-@scenario(CLASSIC_JAVA, standalone=True)
+@scenario(CLASSIC_JAVA, standalone=True, alone=True)
 def classic_programs_look_things_up(c):
     """Offsets and times of a queue, and a message by its place, its id and its key, as the Java client asks for them."""
     topic, producer = c.topic(kind="mixed"), c.producer()
@@ -118,7 +118,7 @@ def row(text, *beginning):
     return []
 
 
-@scenario({"java-classic"}, standalone=True)
+@scenario({"java-classic"}, standalone=True, alone=True)
 def mqadmin_works(c):
     """The commands that operators use daily, one after the other, and what they print."""
     mqadmin, topic, group = Mqadmin(c), c.name("t"), c.name("g")

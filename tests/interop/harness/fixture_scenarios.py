@@ -59,10 +59,10 @@ def run_go_test(language, home, environment):
     return "--- PASS" in run(command, cwd=home, env=environment | language.environment | {"HOME": str(home)})
 
 
-RUNNERS = {"python": run_pytest, "java": run_junit, "go": run_go_test}
+RUNNERS = {"python": run_pytest, "java": run_junit, "java-older": run_junit, "go": run_go_test}
 
 
-@scenario(RUNNERS, standalone=True, gate=("standalone python",))
+@scenario(RUNNERS, standalone=True, gate=("standalone python",), alone=True)
 def documented_fixture_runs(c):
     """The test in docs/testing.md passes with a throw-away server, and no folder of that is left."""
     home = c.cluster.directory / f"fixture-{c.lang}"

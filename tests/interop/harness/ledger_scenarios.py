@@ -138,7 +138,7 @@ def ledger_alone_does_not_promise_it(c):
         check(booked == {entry: times for entry in amounts.items()}, f"{name}: booked {booked}, wanted each {times} times")
 
 
-@scenario(languages=ledger_programs.PROGRAMS)
+@scenario(languages=ledger_programs.PROGRAMS, alone=True)
 def documented_ledger_program_runs(c):
     """The ledger's program in docs/snippets begins, completes, and is told that it is done, as it is printed."""
     home = c.cluster.directory / f"ledger-{c.lang}"

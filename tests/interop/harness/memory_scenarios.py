@@ -116,7 +116,7 @@ def be_greedy(endpoint, topic, failures):
             failures.append(f"{one.__name__}: {type(error).__name__}: {error}")
 
 
-@scenario(languages={"python"}, own_server=True, standalone=True)
+@scenario(languages={"python"}, own_server=True, standalone=True, alone=True)
 def works_while_others_take_memory(c):
     """In little memory, the server outlives clients that take what they can get; beside them an official client loses nothing, and waits at most ten times as long."""
     c.cluster.kill()

@@ -60,7 +60,7 @@ def run_go(language, home, endpoint):
 PROGRAMS = {"python": run_python, "go": run_go}
 
 
-@scenario(languages=PROGRAMS)
+@scenario(languages=PROGRAMS, alone=True)
 def documented_stream_program_runs(c):
     """The stream API's program in docs/snippets publishes, consumes and acknowledges, as it is printed."""
     home = c.cluster.directory / f"stream-{c.lang}"
