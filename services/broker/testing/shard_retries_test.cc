@@ -215,6 +215,8 @@ TEST_F(ShardRetriesTest, RetriesEndWithTheirSubscriptionAndThoseOfTheNextOneDoNo
 }
 
 TEST_F(ShardRetriesTest, AMessageThatSeveralMembersHandBackGetsOneRetry) {
+  world.Start();
+  MoveTo("t", 0);
   const LogPosition position = FailOnce("t");
   int answers = 0;
   const FailedMessage failed{.client = {.client_id = "b"}, .group = "g", .topic = "t", .position = position};
@@ -232,6 +234,8 @@ TEST_F(ShardRetriesTest, AMessageThatSeveralMembersHandBackGetsOneRetry) {
 }
 
 TEST_F(ShardRetriesTest, ALateRetryDoesNotStandInForAnEarlyOne) {
+  world.Start();
+  MoveTo("t", 0);
   const LogPosition position = FailOnce("t", /*level=*/18);
 
   EXPECT_EQ(HandBack("t", position), absl::OkStatus());
@@ -240,6 +244,8 @@ TEST_F(ShardRetriesTest, ALateRetryDoesNotStandInForAnEarlyOne) {
 }
 
 TEST_F(ShardRetriesTest, ARetryThatHasLostItsSubscriptionStandsInForNone) {
+  world.Start();
+  MoveTo("t", 0);
   const LogPosition position = FailOnce("t");
   DeleteSubscription(51);
   MoveTo("t", 1);
