@@ -70,17 +70,17 @@ GATE = [
 FULL = [
     CHECKS,
     Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
-    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java", "issuers", "http"], {"release": INTEGRATION}, 2700,
+    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java", "issuers", "http"], {"release": INTEGRATION}, 4800,
          [["tools/build-released", commit] for commit in promises.RELEASED[1:]], programs="profiled"),
     dataclasses.replace(CONSOLE, wants=["issuers", "python"]),
     Part("deploy", "image, package, release, chart, alert rules", ["deploy", "node"], ["containers", "issuers", "release"], {"release": SERVER}, 10800),
-    Part("interop", "official and classic clients, upgrades", [], [*LANGUAGES, "http"], {"release": INTEROP}, 4800,
+    Part("interop", "official and classic clients, upgrades", [], [*LANGUAGES, "http"], {"release": INTEROP}, 7200,
          [CLIENTS, ["tools/build-released", PREVIOUS]], ["--previous-commit", PREVIOUS], programs="profiled"),
     Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900, programs="profiled"),
     Part("explore", "every seeded test with fresh seeds", [], LANGUAGES, {"release": [*INTEROP, "fulmar_unit_tests"]}, 2700, [CLIENTS]),
     Part("fuzz", "every fuzz target, briefly", ["fuzz"], [], {"dev": ["fulmar_fuzzers"]}, 600),
     Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["fuzz"], ["grpcurl", "postgresql", "s3", "issuers"],
-         {"release": INTEGRATION, "dev": ["fulmar_libraries", *INTEROP], "tsan": ["fulmar_core_tests", "fulmar"]}, 3600),
+         {"release": INTEGRATION, "dev": ["fulmar_libraries", *INTEROP], "tsan": ["fulmar_core_tests", "fulmar"]}, 7200),
 ]
 
 

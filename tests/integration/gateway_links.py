@@ -70,7 +70,7 @@ def _(context):
 @case("gateway links: brokers of commit f34cc78 serve single calls, and are named as too old for streams")
 def _(context):
     folder = released_folder("f34cc78")
-    shards = Shards(context)
+    shards = Shards(context, registry_flags=["--server.loops=1"])  # Each loop takes its own turns.
     unset = "unset FULMAR_SERVER_CLASSIC_LISTEN FULMAR_CONSOLE_LISTEN"  # which that version does not know
     context.write_script("fulmar", f'#!/bin/sh\n{unset}\nexec "{folder}/fulmar" "$@"\n')
     (context.dir / "fulmarctl").symlink_to(context.bin / "fulmarctl")
@@ -81,8 +81,7 @@ def _(context):
 
     for number in range(4):
         check_round_trip(shards.registry, f"m{number}")
-    places = shards.places("t")  # Each loop of the gateway takes its own turns.
-    check(places["a"] > 0 and places["b"] > 0 and sum(places.values()) == 4, places)
+    same(shards.places("t"), {"a": 2, "b": 2})
     end = publish(shards.registry, batch("a"))[1]
     same(end[:2], (UNIMPLEMENTED, 0))
     check("too old" in end.text, end)
