@@ -685,14 +685,13 @@ void Delivery::Deliver(TakenMessage& taken, const WaitingReceive& receive, Group
 uint32_t Delivery::ContinueRun(const WaitingReceive& receive, size_t at) {
   const TakenMessage& first = receive.taken[at];
   if (!first.was_open || first.queue->subscription.ordered()) return 0;
-  uint32_t count = 0;
-  for (; ++at < receive.taken.size(); ++count) {
-    PrefetchBehind(receive, at);
-    const TakenMessage& next = receive.taken[at];
-    const bool follows = next.queue == first.queue && next.offset == first.offset + count + 1 && next.hold == first.hold + count + 1;
-    if (!follows || !next.was_open || !IsPlain(next, receive)) break;
-  }
-  return count == 0 ? 0 : first.queue->progress.ContinueRun(first.offset, count);
+  return first.queue->progress.ContinueRun(first.offset, [&](uint32_t distance) {
+    if (at + distance == receive.taken.size()) return false;
+    PrefetchBehind(receive, at + distance);
+    const TakenMessage& next = receive.taken[at + distance];
+    const bool follows = next.queue == first.queue && next.offset == first.offset + distance && next.hold == first.hold + distance;
+    return follows && next.was_open && IsPlain(next, receive);
+  });
 }
 
 void Delivery::NoteUnreadable(Subscription& subscription) {

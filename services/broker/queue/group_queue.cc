@@ -85,12 +85,12 @@ void GroupQueue::CountEarlier(int64_t offset, int32_t attempts) {
   return flight;
 }
 
-uint32_t GroupQueue::ContinueRun(int64_t first, uint32_t count) {
+uint32_t GroupQueue::ContinueRun(int64_t first, absl::FunctionRef<bool(uint32_t distance)> belongs) {
   const Flight same = *Find(first);
   if (!CountsAsOut(same)) return 0;
   uint32_t added = 0;
-  const int64_t end = flights_.VisitRun(first + 1, first + 1 + std::min(count, UINT32_MAX - same.serial), [&](Flight& flight) {
-    if (flight.state != Flight::State::kHeld || flight.hold != same.hold + added + 1) return false;
+  const int64_t end = flights_.VisitRun(first + 1, first + 1 + (UINT32_MAX - same.serial), [&](Flight& flight) {
+    if (flight.state != Flight::State::kHeld || flight.hold != same.hold + added + 1 || !belongs(added + 1)) return false;
     flight = same;
     flight.hold += ++added;
     flight.serial += added;

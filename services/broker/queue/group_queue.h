@@ -96,9 +96,9 @@ class GroupQueue {
   void CountEarlier(int64_t offset, int32_t attempts);
   // A held offset is out from now on; counts the attempt.
   const Flight& Deliver(int64_t offset, const Delivery& delivery);
-  // Copies the flight of `first`, which was just delivered, to up to `count` offsets behind it, with serials that grow by one. All of them must have been open
+  // Copies the flight of `first`, which was just delivered, to the offsets behind it while each `belongs`, with serials that grow by one. All of them must have been open
   // when they were held, one right after the other. Returns how many are out. It may stop early: the caller takes the rest one by one. Not for an ordered queue.
-  uint32_t ContinueRun(int64_t first, uint32_t count);
+  uint32_t ContinueRun(int64_t first, absl::FunctionRef<bool(uint32_t distance)> belongs);
   // A held offset is not taken after all: ready again at `at_ms`. The attempt does not count. With kKeep the handle of the last
   // delivery stays good.
   enum class OldHandle { kVoid, kKeep };

@@ -200,7 +200,7 @@ TEST(GroupQueueTest, ARunBeginsLikeItsSingleMessages) {
     if (left-- == 0) {
       delivery.until_ms = random() % 4;
       runs.Deliver(offset, delivery);
-      continued += left = runs.ContinueRun(offset, random() % 200);
+      continued += left = runs.ContinueRun(offset, [count = random() % 200](uint32_t distance) { return distance <= count; });
     }
     singles.Deliver(offset, delivery);
     ASSERT_EQ(runs.Check(offset, 1, delivery.serial, true), Handle::kCurrent) << offset;

@@ -41,22 +41,15 @@ class ShardRetriesTest : public testing::Test {
         .client = {.client_id = "a"}, .group = "g", .topic = topic, .position = position, .delay_level = level};
     return world.Do([&](auto done) { world.shard->SendBack(failed, done); });
   }
-  // A classic member fails with these new messages, and goes on behind them.
-  void Fail(const SendCommand& send, int32_t level = 0) {
-    const auto sent = world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(send, done); });
-    ASSERT_TRUE(sent.ok()) << sent.status();
-    for (const SendOutcome& one : *sent) ASSERT_EQ(HandBack(send.topic, one.position, level), absl::OkStatus());
-    MoveTo(send.topic, sent->back().offset + 1);
-  }
-  void Fail(const std::string& topic, const std::vector<std::string>& bodies) {
-    Fail(ShardWorld::MakeSend(topic, bodies, ""));
-  }
-  LogPosition FailOnce(const std::string& topic, int32_t level = 0) {
-    const SendCommand send = ShardWorld::MakeSend(topic, {"m"}, "");
+  // A classic member fails with these new messages, and goes on behind them. Returns where the last one lies.
+  LogPosition Fail(const SendCommand& send, int32_t level = 0) {
     const auto sent = world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(send, done); }).value();
-    EXPECT_EQ(HandBack(topic, sent.front().position, level), absl::OkStatus());
-    MoveTo(topic, sent.front().offset + 1);
-    return sent.front().position;
+    for (const SendOutcome& one : sent) EXPECT_EQ(HandBack(send.topic, one.position, level), absl::OkStatus());
+    MoveTo(send.topic, sent.back().offset + 1);
+    return sent.back().position;
+  }
+  LogPosition Fail(const std::string& topic, const std::vector<std::string>& bodies, int32_t level = 0) {
+    return Fail(ShardWorld::MakeSend(topic, bodies, ""), level);
   }
   std::vector<Delivered> Receive(const std::string& topic, ReceiveCommand command = {}) {
     command.wait = absl::Seconds(15);
@@ -217,7 +210,7 @@ TEST_F(ShardRetriesTest, RetriesEndWithTheirSubscriptionAndThoseOfTheNextOneDoNo
 TEST_F(ShardRetriesTest, AMessageThatSeveralMembersHandBackGetsOneRetry) {
   world.Start();
   MoveTo("t", 0);
-  const LogPosition position = FailOnce("t");
+  const LogPosition position = Fail("t", {"m"});
   int answers = 0;
   const FailedMessage failed{.client = {.client_id = "b"}, .group = "g", .topic = "t", .position = position};
 
@@ -236,7 +229,7 @@ TEST_F(ShardRetriesTest, AMessageThatSeveralMembersHandBackGetsOneRetry) {
 TEST_F(ShardRetriesTest, ALateRetryDoesNotStandInForAnEarlyOne) {
   world.Start();
   MoveTo("t", 0);
-  const LogPosition position = FailOnce("t", /*level=*/18);
+  const LogPosition position = Fail("t", {"m"}, /*level=*/18);
 
   EXPECT_EQ(HandBack("t", position), absl::OkStatus());
 
@@ -246,7 +239,7 @@ TEST_F(ShardRetriesTest, ALateRetryDoesNotStandInForAnEarlyOne) {
 TEST_F(ShardRetriesTest, ARetryThatHasLostItsSubscriptionStandsInForNone) {
   world.Start();
   MoveTo("t", 0);
-  const LogPosition position = FailOnce("t");
+  const LogPosition position = Fail("t", {"m"});
   DeleteSubscription(51);
   MoveTo("t", 1);
 
