@@ -4,7 +4,7 @@
 #   fulmar_test(index_test [HOT] [OPTIMISED] SRCS index_test.cc keys_test.cc DEPS fulmar_index [LABELS core] [TIMEOUT 120])
 #   fulmar_executable(fulmarctl SRCS main.cc DEPS ...)
 #   fulmar_bench(index_bench SRCS index_bench.cc DEPS fulmar_index)
-#   fulmar_fuzzer(keys_fuzzer SRCS keys_fuzzer.cc DEPS fulmar_index [CORPUS dir] [DICT file])
+#   fulmar_fuzzer(keys_fuzzer [EXCEPTIONS] SRCS keys_fuzzer.cc DEPS fulmar_index [CORPUS dir] [DICT file])
 #
 # COLD is for code that no message of a client passes through: the release build hardly optimises it, which saves a quarter of the compiler's time.
 # The server of packages and images is optimised throughout (FULMAR_OPTIMISE_ALL). Tests are COLD unless they say OPTIMISED, as simulations do that run for longer than they compile.
@@ -183,7 +183,7 @@ function(fulmar_fuzzer name)
   if(NOT FULMAR_FUZZ)
     return()
   endif()
-  cmake_parse_arguments(A "" "CORPUS;DICT" "SRCS;DEPS" ${ARGN})
+  cmake_parse_arguments(A "EXCEPTIONS" "CORPUS;DICT" "SRCS;DEPS" ${ARGN})
   fulmar_batches(sources ${name} ${A_SRCS})
   add_executable(${name} ${sources})
   fulmar_setup_target(${name})

@@ -13,4 +13,4 @@ fulmar_test(client_test EXCEPTIONS
   DEPS fulmar_client fulmar_sim
   LABELS core)
 set_tests_properties(client_test PROPERTIES COST 40)  # long tests start first
-fulmar_fuzzer(client_decoding_fuzzer SRCS protocol/decoding_fuzzer.cc DEPS fulmar_client_protocol CORPUS protocol/corpus)
+fulmar_fuzzer(client_decoding_fuzzer EXCEPTIONS SRCS protocol/decoding_fuzzer.cc DEPS fulmar_client_protocol CORPUS protocol/corpus)
