@@ -46,6 +46,8 @@ TORTURE = [*INTEROP, "fulmar-torture", "fulmar_powerloss"]
 LANGUAGES = ["java", "go", "node", "python", "faults"]
 CLIENTS = ["tests/interop/run", "--install-only"]
 PREVIOUS = promises.RELEASED[-1]
+FOR_ALL_INTEGRATION = ["grpcurl", "postgresql", "s3", *LANGUAGES, "issuers", "http"]
+BUILD_RELEASED = [["tools/build-released", commit] for commit in promises.RELEASED[1:]]
 CHECKS = Part("checks", "layers, protocol tables, new files", ["lint", "node"], [], {"dev": ["fulmar_generated"]}, 3600)
 CONSOLE = Part("console", "the web console in Chromium", ["browser"], [], {"release": SERVER}, 1500, before_builds=[["tools/build-console"]])
 
@@ -69,9 +71,8 @@ GATE = [
 ]
 FULL = [
     CHECKS,
-    Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 2400),
-    Part("integration", "a running server, from outside", [], ["grpcurl", "postgresql", "s3", "java", "issuers", "http"], {"release": INTEGRATION}, 4800,
-         [["tools/build-released", commit] for commit in promises.RELEASED[1:]], programs="profiled"),
+    Part("unit", "tests beside the code, ASan + UBSan", ["fuzz"], [], {"dev": ["fulmar_unit_tests"]}, 4800),
+    Part("integration", "a running server, from outside", [], FOR_ALL_INTEGRATION, {"release": INTEGRATION}, 4800, BUILD_RELEASED, programs="profiled"),
     dataclasses.replace(CONSOLE, wants=["issuers", "python"]),
     Part("deploy", "image, package, release, chart, alert rules", ["deploy", "node"], ["containers", "issuers", "release"], {"release": SERVER}, 10800),
     Part("interop", "official and classic clients, upgrades", [], [*LANGUAGES, "http"], {"release": INTEROP}, 7200,
@@ -79,8 +80,8 @@ FULL = [
     Part("torture", "kill -9 under load, simulated clusters", [], [], {"release": [*TORTURE, "simulation_test"]}, 900, programs="profiled"),
     Part("explore", "every seeded test with fresh seeds", [], LANGUAGES, {"release": [*INTEROP, "fulmar_unit_tests"]}, 2700, [CLIENTS]),
     Part("fuzz", "every fuzz target, briefly", ["fuzz"], [], {"dev": ["fulmar_fuzzers"]}, 600),
-    Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["fuzz"], ["grpcurl", "postgresql", "s3", "issuers"],
-         {"release": INTEGRATION, "dev": ["fulmar_libraries", *INTEROP], "tsan": ["fulmar_core_tests", "fulmar"]}, 7200),
+    Part("sanitizers", "thread roles by clang, core under TSan, server under ASan", ["fuzz"], FOR_ALL_INTEGRATION,
+         {"release": INTEGRATION, "dev": ["fulmar_libraries", *INTEROP], "tsan": ["fulmar_core_tests", "fulmar"]}, 7200, BUILD_RELEASED),
 ]
 
 

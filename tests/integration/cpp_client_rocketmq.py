@@ -20,7 +20,7 @@ from cpp_client import (
     message,
     stored,
 )
-from harness import ROOT, SANITIZED, Skip, case, check, same, until
+from harness import ROOT, Skip, case, check, same, until
 
 sys.path.append(str(ROOT / "tools" / "bench"))
 import peer
@@ -129,10 +129,10 @@ def simple_consumer(agent, endpoint, producer):
     fails(lambda: producer.send("unknown", b"x"), "TOPIC_NOT_FOUND", endpoint)
 
 
-@case(f"C++ client: it works with RocketMQ {peer.VERSION}")
+@case(f"C++ client: it works with RocketMQ {peer.VERSION}", sanitized=False)
 def _(context):
-    if SANITIZED or not shutil.which("mvn"):
-        raise Skip("not under sanitizers" if SANITIZED else "mvn is not installed (tools/install-deps java)")
+    if not shutil.which("mvn"):
+        raise Skip("mvn is not installed (tools/install-deps java)")
     with SmallRocketMq(context.dir) as rocketmq, agent_of(context) as agent:
         producer = Producer(agent, rocketmq.endpoint, *TOPICS, checker=["commit"], timeout_ms=SECONDS * 1000)
         checks = (fields_filters_and_retries, order, delay_and_recall, transactions, simple_consumer)

@@ -41,10 +41,12 @@ class Case:
 CASES = []
 
 
-def case(name, gate=False):
-    """Registers a function as a test; `name` is the sentence that holds. `gate`: it is one of the quick tests that every change must pass."""
+def case(name, gate=False, sanitized=True):
+    """Registers a function as a test; `name` is the sentence that holds. `gate`: it is one of the quick tests that every change must pass.
+    `sanitized`: it also exists for programs with a sanitizer."""
     def register(function):
-        CASES.append(Case(name, function, gate))
+        if sanitized or not SANITIZED:
+            CASES.append(Case(name, function, gate))
         return function
     return register
 

@@ -9,7 +9,7 @@ import shutil
 import subprocess
 import time
 
-from harness import SANITIZED, Skip, case, check
+from harness import Skip, case, check
 from promise_table.stream_wire import Stream
 from replicas import Cluster
 from streams import batch
@@ -44,10 +44,10 @@ def calls_of_a_send(file, starts):
     return sorted(sends[1:], key=collections.Counter.total)[len(starts) // 4]
 
 
-@case("a single replicated send needs no more packets and system calls than the protocol")
+@case("a single replicated send needs no more packets and system calls than the protocol", sanitized=False)
 def _(context):
-    if SANITIZED or not shutil.which("strace"):
-        raise Skip("not under sanitizers" if SANITIZED else "strace is not installed (tools/install-deps faults)")
+    if not shutil.which("strace"):
+        raise Skip("strace is not installed (tools/install-deps faults)")
     cluster = Cluster(context, "--server.loops=1")
     cluster.ctl("topic", "create", "t")
     leader = cluster.brokers[cluster.leader()]
