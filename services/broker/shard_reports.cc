@@ -89,25 +89,26 @@ void AddFirstLags(FirstLags& first_lags, const Group& group, std::vector<GroupLa
   });
 }
 
-GroupQueueState StateOf(ShardContext& context, SubscribedQueue& queue, StoreTimes& times) {
-  const Subscription& subscription = queue.subscription;
+GroupQueueState StateOf(ShardContext& context, const Subscription& subscription, Queue& queue, StoreTimes& times) {
   common::CountVisits(2);
   GroupQueueState out;
   out.topic = subscription.topic_name();
-  out.queue = queue.queue.id.queue;
+  out.queue = queue.id.queue;
   if (subscription.instance != nullptr) out.client_id = subscription.instance->client_id;
-  out.min_offset = queue.queue.counters.min;
-  out.next_offset = queue.queue.counters.next;
-  out.cursor = queue.progress.cursor();
-  out.lag = queue.progress.Lag(out.next_offset);
-  out.in_flight = queue.progress.out();
-  out.waiting_retry = queue.WaitingForRetry();
+  out.min_offset = queue.counters.min;
+  out.next_offset = queue.counters.next;
+  const SubscribedQueue* const own = subscription.queues().Find(out.queue);
+  if (own == nullptr) return out;  // The queue has never had a message.
+  out.cursor = own->progress.cursor();
+  out.lag = own->progress.Lag(out.next_offset);
+  out.in_flight = own->progress.out();
+  out.waiting_retry = own->WaitingForRetry();
   const int64_t not_due = out.queue == 0 ? RetriesNotDue(context, *subscription.topic) : 0;
   out.lag += not_due;
   out.waiting_retry += not_due;
-  out.balance = queue.progress.BalanceBelow(out.next_offset);
+  out.balance = own->progress.BalanceBelow(out.next_offset);
   out.balance += {.offered = not_due, .waiting = not_due};
-  if (out.lag != 0) out.oldest_unconsumed = times.At(queue.queue, queue.progress.first_open());
+  if (out.lag != 0) out.oldest_unconsumed = times.At(queue, own->progress.first_open());
   return out;
 }
 
@@ -273,12 +274,7 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
       if (budget.spent()) return false;
       Subscription* const place = consumers_.Find(ids[at]);
       if (!IsDescribed(place)) continue;
-      for (Queue* const queue : place->topic->queues) {
-        SubscribedQueue* const own = place->queues().Find(queue->id.queue);
-        std::optional<SubscribedQueue> unused;
-        if (own == nullptr) unused.emplace(*place, *queue, /*cursor=*/0, /*in_order=*/nullptr);
-        state.queues.push_back(StateOf(context_, own != nullptr ? *own : *unused, times));
-      }
+      for (Queue* const queue : place->topic->queues) state.queues.push_back(StateOf(context_, *place, *queue, times));
     }
     if (duties_ != nullptr)
       MoveRetriesHome(context_.state, duties_->retry_owners.SharesOf(state.definition.name), state);
