@@ -684,7 +684,7 @@ void Delivery::Deliver(TakenMessage& taken, const WaitingReceive& receive, Group
 
 uint32_t Delivery::ContinueRun(const WaitingReceive& receive, size_t at) {
   const TakenMessage& first = receive.taken[at];
-  if (!first.was_open || first.queue->subscription.ordered()) return 0;
+  if (at + 1 == receive.taken.size() || !first.was_open || first.queue->subscription.ordered()) return 0;
   return first.queue->progress.ContinueRun(first.offset, [&](uint32_t distance) {
     if (at + distance == receive.taken.size()) return false;
     PrefetchBehind(receive, at + distance);
