@@ -1,7 +1,7 @@
 # The five kinds of targets. Each takes SRCS and DEPS:
 #
 #   fulmar_library(fulmar_index HOT SRCS index.cc keys.cc DEPS fulmar_common fulmar::rocksdb)       HOT: see cmake/Options.cmake
-#   fulmar_test(index_test [HOT] [OPTIMISED] SRCS index_test.cc keys_test.cc DEPS fulmar_index [LABELS core] [TIMEOUT 120])
+#   fulmar_test(index_test [HOT] [OPTIMISED] SRCS index_test.cc keys_test.cc DEPS fulmar_index [LABELS core])
 #   fulmar_executable(fulmarctl SRCS main.cc DEPS ...)
 #   fulmar_bench(index_bench SRCS index_bench.cc DEPS fulmar_index)
 #   fulmar_fuzzer(keys_fuzzer [EXCEPTIONS] SRCS keys_fuzzer.cc DEPS fulmar_index [CORPUS dir] [DICT file])
@@ -15,6 +15,12 @@
 # it but completion queues and blocking clients. The targets fulmar_<label>_tests, fulmar_fuzzers and fulmar_libraries build all of a kind.
 
 add_custom_target(fulmar_libraries)
+
+# After this time, a test program counts as hanging. Sanitizers and QEMU make the programs many times slower.
+set(FULMAR_TEST_SECONDS 600)
+if(FULMAR_SANITIZE OR CMAKE_CROSSCOMPILING)
+  set(FULMAR_TEST_SECONDS 3600)
+endif()
 
 # Sets `out` to what is compiled for `sources`: files that include some of them each. CMake's own unity builds name them by absolute paths,
 # by which the compiler cache would tell two clones apart.
@@ -130,7 +136,7 @@ function(fulmar_executable name)
 endfunction()
 
 function(fulmar_test name)
-  cmake_parse_arguments(A "HOT;OPTIMISED;EXCEPTIONS" "TIMEOUT" "SRCS;DEPS;LABELS" ${ARGN})
+  cmake_parse_arguments(A "HOT;OPTIMISED;EXCEPTIONS" "" "SRCS;DEPS;LABELS" ${ARGN})
   if(NOT A_OPTIMISED)
     set(A_COLD ON)
   endif()
@@ -139,9 +145,6 @@ function(fulmar_test name)
   elseif("core" IN_LIST A_LABELS)
     list(PREPEND A_LABELS unit)
     list(REMOVE_DUPLICATES A_LABELS)
-  endif()
-  if(NOT A_TIMEOUT)
-    set(A_TIMEOUT 600)  # a bound for hangs, generous: machines are slow at times, sanitizers always
   endif()
   fulmar_batches(sources ${name} ${A_SRCS})
   add_executable(${name} ${sources})
@@ -158,13 +161,13 @@ function(fulmar_test name)
     add_dependencies(fulmar_${label}_tests ${name})
   endforeach()
   add_test(NAME ${name} COMMAND ${name})
-  set_tests_properties(${name} PROPERTIES LABELS "${A_LABELS}" TIMEOUT ${A_TIMEOUT})
+  set_tests_properties(${name} PROPERTIES LABELS "${A_LABELS}" TIMEOUT ${FULMAR_TEST_SECONDS})
 endfunction()
 
 # Runs the cases `filter` of a fulmar_test once more, with a seed that has found a bug. Further arguments are NAME=VALUE for its environment.
 function(fulmar_seed_test program filter seed)
   add_test(NAME ${program}_seed_${seed} COMMAND ${program} --gtest_filter=${filter} --gtest_output=)  # the report is that of the whole program
-  set_tests_properties(${program}_seed_${seed} PROPERTIES LABELS unit TIMEOUT 600 ENVIRONMENT "FULMAR_SEED=${seed};${ARGN}"
+  set_tests_properties(${program}_seed_${seed} PROPERTIES LABELS unit TIMEOUT ${FULMAR_TEST_SECONDS} ENVIRONMENT "FULMAR_SEED=${seed};${ARGN}"
     FAIL_REGULAR_EXPRESSION "Running 0 tests")
 endfunction()
 

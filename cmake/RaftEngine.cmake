@@ -23,4 +23,4 @@ fulmar_rust_library(fulmar_raft_engine CRATE raft_engine)
 add_test(NAME raft_engine_crate_test
   COMMAND ${FULMAR_CARGO} test --release --locked --quiet --manifest-path ${CMAKE_CURRENT_SOURCE_DIR}/raft_engine/Cargo.toml
     --target-dir ${FULMAR_CARGO_TARGET_DIR})
-set_tests_properties(raft_engine_crate_test PROPERTIES LABELS "unit;seeded" TIMEOUT 600)
+set_tests_properties(raft_engine_crate_test PROPERTIES LABELS "unit;seeded" TIMEOUT ${FULMAR_TEST_SECONDS})

@@ -164,7 +164,7 @@ add_subdirectory(testing)
 # Members with different filters, and members that go, on a whole shard.
 fulmar_test(group_filters_test SRCS delivery/group_filters_test.cc DEPS fulmar_shard_world)
 # Why a group gets no message; planted faults that the checks of invariants must find.
-fulmar_test(hold_backs_test SRCS delivery/hold_backs_test.cc queue/group_queue_checks_test.cc settle/waiting_retries_test.cc DEPS fulmar_shard_world)
+fulmar_test(hold_backs_test SRCS delivery/hold_backs_test.cc queue/group_queue_checks_test.cc DEPS fulmar_shard_world)
 # Stored subscriptions and their balances, on whole shards.
 fulmar_test(subscriptions_test SRCS delivery/lasting_filters_test.cc delivery/stored_subscriptions_test.cc groups/chosen_starts_test.cc queue/balance_test.cc DEPS fulmar_shard_world)
 

@@ -54,14 +54,12 @@ fulmar_test(log_test HOT
     storage/scrubber_test.cc
     storage/space_keeper_test.cc
   DEPS fulmar_log_test_node
-  LABELS unit core
-  TIMEOUT 900)
+  LABELS unit core)
 
 # Simulated replicas, all in one thread: not `core`.
 fulmar_test(log_group_torture_test HOT OPTIMISED
   SRCS log_group_torture_test.cc
-  DEPS fulmar_log_test_node
-  TIMEOUT 900)
+  DEPS fulmar_log_test_node)
 
 fulmar_test(log_contradictions_test SRCS replicas/contradictions_test.cc DEPS fulmar_log_test_node)
 

@@ -1,5 +1,5 @@
 # What needs raw gRPC: it starts the servers it judges by itself. tests/integration/run runs it together with the parts in Python.
-fulmar_test(integration_test LABELS integration TIMEOUT 300
+fulmar_test(integration_test LABELS integration
   SRCS client.cc crowds_test.cc limits_test.cc long_poll_test.cc malformed_test.cc quotas_test.cc receipts_test.cc receive_rules_test.cc
        round_trip_test.cc security_test.cc send_rules_test.cc server_process.cc settings_test.cc transactions_test.cc transport_test.cc unserved_test.cc ../../services/fulmar/process/rpc_rights.cc
   DEPS fulmar_stubs fulmar_security fulmar::grpc fulmar::json)

@@ -21,8 +21,7 @@ fulmar_test(shard_test HOT
     shard_test.cc
     shard_torture.cc
     sql_filter_shard_test.cc
-  DEPS fulmar_shard_world fulmar_log_test_node
-  TIMEOUT 1500)
+  DEPS fulmar_shard_world fulmar_log_test_node)
 fulmar_seed_test(shard_test *EveryRepeatIsAnswered* 667491568)
 
 # Random operations against a model; a few seconds of what runs for millions of steps at length.
@@ -55,7 +54,7 @@ fulmar_test(shard_channels_test SRCS shard_channels_model_test.cc shard_channels
 # Work that is done once for a batch; the wrap of serials.
 fulmar_test(shard_batches_test SRCS shard_batches_test.cc DEPS fulmar_shard_world)
 # No step grows with what is stored.
-fulmar_test(shard_steps_test SRCS ../api/counts_by_group_test.cc shard_steps_test.cc DEPS fulmar_shard_world TIMEOUT 1800)  # thousands of groups are slow under sanitizers
+fulmar_test(shard_steps_test SRCS ../api/counts_by_group_test.cc shard_steps_test.cc DEPS fulmar_shard_world)
 set_tests_properties(shard_steps_test PROPERTIES COST 60)  # long tests start first
 fulmar_test(shard_background_writes_test SRCS shard_background_writes_test.cc DEPS fulmar_shard_world)
 # A program of its own, because it replaces operator new.
@@ -67,7 +66,7 @@ fulmar_test(lookups_test SRCS ../lookups_test.cc DEPS fulmar_shard_world)
 fulmar_test(shard_by_offset_test SRCS shard_group_calls_test.cc shard_model_pulls_test.cc shard_pulls_test.cc DEPS fulmar_shard_world)
 
 # Failed messages of groups with both kinds of members.
-fulmar_test(shard_retries_test SRCS shard_retries_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_retries_test SRCS ../settle/waiting_retries_test.cc shard_retries_test.cc DEPS fulmar_shard_world)
 fulmar_test(shard_remedies_test SRCS shard_remedies_test.cc DEPS fulmar_shard_world)
 
 # Delayed messages, recall, transactions; the same way.
@@ -79,7 +78,6 @@ fulmar_test(shard_held_test HOT
     shard_transaction_programs_test.cc
     shard_transactions_model_test.cc
     shard_transactions_test.cc
-  DEPS fulmar_shard_world
-  TIMEOUT 1500)
+  DEPS fulmar_shard_world)
 
 fulmar_bench(shard_bench SRCS shard_bench.cc DEPS fulmar_shard_world)

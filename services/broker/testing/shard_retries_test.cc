@@ -43,10 +43,12 @@ class ShardRetriesTest : public testing::Test {
   }
   // A classic member fails with these new messages, and goes on behind them. Returns where the last one lies.
   LogPosition Fail(const SendCommand& send, int32_t level = 0) {
-    const auto sent = world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(send, done); }).value();
-    for (const SendOutcome& one : sent) EXPECT_EQ(HandBack(send.topic, one.position, level), absl::OkStatus());
-    MoveTo(send.topic, sent.back().offset + 1);
-    return sent.back().position;
+    const auto sent = world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(send, done); });
+    EXPECT_EQ(sent.status(), absl::OkStatus());
+    if (!sent.ok()) return {};
+    for (const SendOutcome& one : *sent) EXPECT_EQ(HandBack(send.topic, one.position, level), absl::OkStatus());
+    MoveTo(send.topic, sent->back().offset + 1);
+    return sent->back().position;
   }
   LogPosition Fail(const std::string& topic, const std::vector<std::string>& bodies, int32_t level = 0) {
     return Fail(ShardWorld::MakeSend(topic, bodies, ""), level);
