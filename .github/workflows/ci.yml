@@ -27,7 +27,7 @@ jobs:
       matrix:
         # --full builds the previous release, which needs Debian 12.
         debian: ${{ fromJSON((github.event_name == 'schedule' || inputs.full) && '["12"]' || '["12", "13"]') }}
-        # Each part of --full is a job of its own, because together they come close to the limit of six hours.
+        # Each part of --full is a job of its own, because together they can exceed the limit of six hours.
         part: ${{ fromJSON((github.event_name == 'schedule' || inputs.full) && '["checks", "unit", "integration", "console", "deploy", "interop", "torture", "explore", "fuzz", "sanitizers"]' || '["gate"]') }}
     env:
       LANG: C.UTF-8
