@@ -297,6 +297,21 @@ def _(context):
     drain(shards)
 
 
+@case("confirmed drains: one waits while the restored offset service has not heard another shard")
+def _(context):
+    shards, sent = with_topic_after_backup(context)
+    shards.brokers["b"].stop()
+    lose_offset_data(context, shards, "copy")
+    shards.offset.start()
+
+    drain_says(shards, "shard 'b' has not reported")
+
+    shards.brokers["b"].start()
+    drain_says(shards, "no group has consumed its 5 messages")
+    expect(shards, sent)
+    drain(shards)
+
+
 @case("confirmed drains: a shard that is away is not called empty, and is missed after a restart of the registry")
 def _(context):
     shards, sent = with_topic_after_backup(context)

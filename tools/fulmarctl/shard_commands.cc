@@ -263,7 +263,8 @@ class ShardDrain {
       if (word.is == (waits ? Is::kNotAsked : Is::kTooOld)) return absl::FailedPreconditionError(absl::StrCat(shard_, " is not drained: ", word.why));
       const bool is_in_doubt = word.is == Is::kSilent || word.is == Is::kTooOld || word.is == Is::kNotAsked;
       if (!waits && is_in_doubt) std::cerr << "warning: " << shard_ << " has not said what it holds: " << word.why << "\n";
-      if (!waits || !is_in_doubt) return Ask(/*cancel=*/false);
+      if (!waits) return Ask(/*cancel=*/false);
+      if (!is_in_doubt) return AskUntilAccepted();
       FULMAR_RETURN_IF_ERROR(Pause(word.why, "The drain has not begun"));
     }
   }
@@ -275,7 +276,7 @@ class ShardDrain {
       if (state.empty() && was_empty) return absl::OkStatus();
       was_empty = state.empty();
       // The offset service may have lost the drain meanwhile. So the shard counts as empty only if it still is after another one.
-      if (SeesReturnedTopic(topics) || was_empty) FULMAR_RETURN_IF_ERROR(Ask(/*cancel=*/false));
+      if (SeesReturnedTopic(topics) || was_empty) FULMAR_RETURN_IF_ERROR(AskUntilAccepted());
       if (!was_empty) FULMAR_RETURN_IF_ERROR(Pause(state, "It goes on by itself"));
     }
   }
@@ -291,6 +292,15 @@ class ShardDrain {
     // With many topics, one call is not enough.
     while (absl::IsDeadlineExceeded(status = CallAdmin(session_, &AdminService::Stub::DrainShard, request).status()) && !IsLate()) {
       std::cerr << "no answer yet, asking again: " << status.message() << "\n";
+    }
+    return status;
+  }
+
+  // The offset service refuses for the time being while it recovers, for example.
+  absl::Status AskUntilAccepted() {
+    absl::Status status;
+    while (absl::IsResourceExhausted(status = Ask(/*cancel=*/false))) {
+      FULMAR_RETURN_IF_ERROR(Pause(std::string(status.message()), "Afterwards, run the drain again"));
     }
     return status;
   }
