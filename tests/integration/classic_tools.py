@@ -87,9 +87,10 @@ def _(context):
 @case("classic tools: the lists of topics and groups can be read, and written to another server")
 def _(context):
     server = context.server("--broker.retention.time=5h")
-    tool, other = Tool(server), Tool(context.server())
     server.ctl("topic", "create", "ordered", "--type", "fifo", "--queues", 3)
     server.ctl("group", "create", "g", "--order", "fifo", "--max-attempts", 4, "--retry-delays", "2s,1m")
+    second = context.server()
+    tool, other = Tool(server), Tool(second)  # a server closes a new connection that stays silent
     tool.text(UPDATE_TOPIC, topic="any", attributes="+message.type=UNSPECIFIED")
     topics, groups = tool.json(ALL_TOPICS), tool.json(ALL_GROUPS)
 
