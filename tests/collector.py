@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from report import Case, Record, Skip, short
+from report import Case, LimitMet, Record, Skip, short
 
 
 def chosen(config: pytest.Config) -> list[Case]:
@@ -43,15 +43,17 @@ class Item(pytest.Item):
         self.case = case
 
     def runtest(self) -> None:
-        case, started = self.case, time.monotonic()
+        case, started, expected = self.case, time.monotonic(), False
         try:
             word, said = "PASS", case.run() or ""
         except Skip as reason:
             word, said = "SKIP", str(reason)
+        except LimitMet as limit:
+            word, said, expected = "PASS", f'the known limit "{limit}"', True
         except Exception as error:  # noqa: BLE001  (any error fails the case)
             word, said = "FAIL", describe(error)
         seconds = time.monotonic() - started
-        own = Record(word, case.name, said, seconds, case.again, short(case.log), case.quiet)
+        own = Record(word, case.name, said, seconds, case.again, short(case.log), case.quiet, expected)
         records = said if isinstance(said, list) else [own]
         # Only plain values reach the main process from a worker of xdist.
         self.user_properties += [("record", dataclasses.asdict(record)) for record in records]

@@ -21,6 +21,10 @@ class Skip(Exception):
     """The test cannot run on this machine; the text says why."""
 
 
+class LimitMet(Exception):
+    """The test has failed as expected; the text is the heading of a known limit (known_limits.py)."""
+
+
 def seed():
     """FULMAR_SEED. The first process that finds none sets it, for itself and everything that it starts."""
     text = os.environ.get("FULMAR_SEED") or str(USUAL_SEED)
@@ -69,10 +73,11 @@ class Record:
     again: str = ""  # the command that repeats this test alone
     log: str = ""
     quiet: bool = False  # a pass is counted but not printed
+    expected_failure: bool = False  # it counts as a pass, and the text says why it has to fail
 
     def __str__(self):
         took = f" ({self.seconds:.1f} s)" if self.seconds else ""
-        lines = [f"{self.word} {self.name}{took}{': ' if self.text else ''}{self.text}"]
+        lines = [f"{'XFAIL' if self.expected_failure else self.word} {self.name}{took}{': ' if self.text else ''}{self.text}"]
         if self.word == "FAIL":
             lines += [f"     {label} {text}" for label, text in (("again:", self.again), ("log:  ", self.log)) if text]
         return "\n".join(lines)

@@ -252,7 +252,7 @@ def run_case(one, binaries):
             if server.process and server.process.poll() not in (None, 0, -signal.SIGKILL, -signal.SIGTERM):
                 check(getattr(server, "may_fail", False), f"a server ended with status {server.process.poll()}: {server.text()[-1000:]}")
     except Exception as error:
-        failed = not isinstance(error, Skip)
+        failed = not isinstance(error, (Skip, report.LimitMet))
         context.write("failure.log", traceback.format_exc())
         raise
     finally:
