@@ -9,18 +9,24 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from report import Case, LimitMet, Record, Skip, short
+from report import Case, LimitMet, Record, Skip, is_in_share, short
 
 
 def chosen(config: pytest.Config) -> list[Case]:
-    """The cases of the part that --gate and --only leave."""
-    only, gate = config.option.only, config.option.gate
+    """The cases of the part that --gate, --only, --older and --share leave."""
+    options = config.option
 
     def is_named(case: Case) -> bool:
-        return case.step in only if case.step else any(re.search(text, case.name) for text in only)
+        return case.step in options.only if case.step else any(re.search(text, case.name) for text in options.only)
 
-    cases = config.hook.pytest_cases(options=config.option)
-    return [case for case in cases if (is_named(case) or not only) and (case.gate or not gate)]
+    return [
+        case
+        for case in config.hook.pytest_cases(options=options)
+        if (is_named(case) or not options.only)
+        and (case.gate or not options.gate)
+        and options.older in (None, "only" if case.older else "none")
+        and is_in_share(case.name, options.share)
+    ]
 
 
 def workers(config: pytest.Config, most: int) -> int:

@@ -9,7 +9,7 @@ from collections.abc import Generator, Iterable
 import collector
 import launcher
 import pytest
-from report import ROOT, Case, Record, Report, seed
+from report import ROOT, Case, Record, Report, add_share, seed
 
 COMPLETE = (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED)
 
@@ -40,6 +40,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add("--gate", action="store_true", help="only the quick tests that every change must pass")
     add("--long", action="store_true", help="the long form of the part, if it has one")
     add("--only", action="append", default=[], help="cases whose name matches this expression (may be repeated)")
+    add("--older", choices=["none", "only"], help="leave out the cases that need older programs, or run only those")
+    add_share(add)
     add("--seed", type=int, default=seed(), help="default: FULMAR_SEED, or the usual one")
     add("--list", action="store_true", help="print the cases and stop")
 

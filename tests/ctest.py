@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import xml.etree.ElementTree as xml
 
-from report import LOGS, ROOT, Record, command_line, short
+from report import LOGS, ROOT, Record, command_line, is_in_share, short
 
 SANITIZER_OPTIONS = {
     "ASAN_OPTIONS": "detect_stack_use_after_return=1:strict_string_checks=1",
@@ -18,7 +18,7 @@ SANITIZER_OPTIONS = {
 }
 
 
-def run(result, preset, label, prefix=""):
+def run(result, preset, label, prefix="", share=(1, 1)):
     """Runs what carries the label in build/<preset>. Google Test's own reports give the single cases."""
     build = ROOT / "build" / preset
     reports = build / "reports" / label
@@ -27,7 +27,7 @@ def run(result, preset, label, prefix=""):
     junit = reports / "ctest.xml"
     listed = json.loads(subprocess.run(["ctest", "--test-dir", build, "-L", f"^{label}$", "--show-only=json-v1"],
                                        capture_output=True, text=True, check=True).stdout)
-    names = [test["name"] for test in listed["tests"]]
+    names = [test["name"] for test in listed["tests"] if is_in_share(test["name"], share)]
     if not names:
         result.line("FAIL", f"{prefix}{label}", f"no test in build/{preset} carries this label")
         return
@@ -35,7 +35,7 @@ def run(result, preset, label, prefix=""):
     at_once = os.cpu_count() + (0 if sanitizers else 1)  # without sanitizers, the programs wait for a third of their time
     said = []
     with subprocess.Popen(
-            ["ctest", "--test-dir", build, "-L", f"^{label}$", "--output-on-failure", "--parallel", str(at_once),
+            ["ctest", "--test-dir", build, "-R", f"^({'|'.join(names)})$", "--output-on-failure", "--parallel", str(at_once),
              "--test-output-size-failed", str(1 << 26), "--output-junit", junit], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
             env={**sanitizers, **os.environ, "GTEST_OUTPUT": f"json:{reports}/"}) as process:
         for line in process.stdout:

@@ -1,13 +1,16 @@
 """What the runners of all parts share: the seed, the level, and how they report tests (README.md has the contract)."""
 
+import argparse
 import dataclasses
 import datetime
 import json
 import os
 import pathlib
+import re
 import shlex
 import shutil
 import threading
+import zlib
 from collections.abc import Callable
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
@@ -39,6 +42,24 @@ def add_levels(parser, gate="the same tests", long="the same tests"):
     levels = parser.add_mutually_exclusive_group()
     levels.add_argument("--gate", action="store_true", help=gate)
     levels.add_argument("--long", action="store_true", help=long)
+
+
+def add_share(add_option):
+    """Gives a runner --share, whose value is for is_in_share()."""
+
+    def share(text):
+        match = re.fullmatch(r"([1-9]\d*)/([1-9]\d*)", text)
+        if not match or int(match[1]) > int(match[2]):
+            raise argparse.ArgumentTypeError(f"expected a share such as 2/3, not {text!r}")
+        return int(match[1]), int(match[2])
+
+    add_option("--share", type=share, default=(1, 1), metavar="I/N", help="only the I-th of N shares of the tests")
+
+
+def is_in_share(name, share):
+    """It depends on the name alone, so a new test moves no other to a share that has just run."""
+    number, count = share
+    return zlib.crc32(name.encode()) % count == number - 1
 
 
 def logs_of_run(part, options):
@@ -77,7 +98,9 @@ class Record:
 
     def __str__(self):
         took = f" ({self.seconds:.1f} s)" if self.seconds else ""
-        lines = [f"{'XFAIL' if self.expected_failure else self.word} {self.name}{took}{': ' if self.text else ''}{self.text}"]
+        lines = [
+            f"{'XFAIL' if self.expected_failure else self.word} {self.name}{took}{': ' if self.text else ''}{self.text}"
+        ]
         if self.word == "FAIL":
             lines += [f"     {label} {text}" for label, text in (("again:", self.again), ("log:  ", self.log)) if text]
         return "\n".join(lines)
@@ -94,10 +117,18 @@ class Case:
     gate: bool = True
     step: str = ""  # if set, --only chooses the case by this word instead of by its name
     quiet: bool = False
+    older: bool = False  # it runs the programs of an older release, which take long to build
 
 
 def read_records(path):
     return [Record(**json.loads(line)) for line in path.read_text().splitlines()]
+
+
+def new_records(file):
+    """Yields the records that a runner has appended to the open binary file since the last call."""
+    while (line := file.readline()).endswith(b"\n"):
+        yield Record(**json.loads(line))
+    file.seek(-len(line), os.SEEK_CUR)
 
 
 class Report:

@@ -29,12 +29,25 @@ WITHOUT_CONTAINERS = [
     for module in (alerts, chart, growth, control_plane, package, client_package, files, arm64)
     for test in module.TESTS
 ]
+GROUPS = {  # each is a slice, or part of one
+    "chart": [
+        test for module in (alerts, chart, growth, control_plane, client_package, files) for test in module.TESTS
+    ],
+    "arm64": arm64.TESTS,
+    "image": image.TESTS,
+    "package": package.TESTS + package.INSTALL_TESTS,
+    "release": release.TESTS,
+    "compose": compose.TESTS,
+    "kubernetes": kubernetes.TESTS,
+    "kubernetes-upgrade": [kubernetes_upgrade.a_released_chart_upgrades_under_traffic],
+}
 containers_problem = functools.cache(containers.problem)
 os.environ["PATH"] = f"{ROOT}/build/tools/deploy/bin:{os.environ['PATH']}"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     add = parser.getgroup("fulmar").addoption
+    add("--group", choices=GROUPS, help="only these tests, also if they need Docker or a real Kubernetes")
     add("--cluster", action="store_true", help="also a real Kubernetes, under traffic")
     add(
         "--previous",
@@ -50,11 +63,12 @@ def run(test: Callable[[pathlib.Path], object], binaries: pathlib.Path) -> None:
 
 
 def pytest_cases(options: argparse.Namespace) -> Iterator[Case]:
-    flags = ["--long"] * options.long + ["--cluster"] * options.cluster
-    flags += ["--previous", options.previous] if options.previous else []
-    upgrade = kubernetes_upgrade.a_released_chart_upgrades_under_traffic
-    upgrade = functools.update_wrapper(functools.partial(upgrade, previous=options.previous), upgrade)
-    optional = compose.TESTS * options.long + [*kubernetes.TESTS, upgrade] * options.cluster
-    for test in WITHOUT_CONTAINERS + image.TESTS + package.INSTALL_TESTS + release.TESTS + optional:
-        again = command_line("tests/deploy/run", *flags, "--bin", options.bin, "--only", test.__name__)
-        yield Case(test.__name__, functools.partial(run, test, options.bin), again)
+    optional = {"compose": options.long, "kubernetes": options.cluster, "kubernetes-upgrade": options.cluster}
+    for group in [options.group] if options.group else [name for name in GROUPS if optional.get(name, True)]:
+        flags = [f"--group={group}", *(["--previous", options.previous] if options.previous else [])]
+        for test in GROUPS[group]:
+            name = test.__name__
+            again = command_line("tests/deploy/run", *flags, "--bin", options.bin, "--only", name)
+            if group == "kubernetes-upgrade":
+                test = functools.partial(test, previous=options.previous)
+            yield Case(name, functools.partial(run, test, options.bin), again)

@@ -153,7 +153,10 @@ def signing_again(objects):
     return answer
 
 
-@case("bucket: what commit f34cc78 has uploaded is read, continued and restored, and that version reads it again")
+@case(
+    "bucket: what commit f34cc78 has uploaded is read, continued and restored, and that version reads it again",
+    older=True,
+)
 def _(context):
     folder = released_folder("f34cc78")
     old, new = context.dir, context.bin
@@ -183,7 +186,7 @@ def _(context):
         check_whole(server.start(), bodies)
 
 
-@case("bucket: the bucket and the backup of commit af129d0 are restored whole, before and after finalising")
+@case("bucket: the bucket and the backup of commit af129d0 are restored whole, before and after finalising", older=True)
 def _(context):
     new, context.bin = context.bin, pathlib.Path(released_folder("af129d0"))
     with storage(context) as objects:

@@ -359,7 +359,7 @@ def _(context):
     drain(shards)
 
 
-@case("confirmed drains: one does not begin while a broker of the shard is too old")
+@case("confirmed drains: one does not begin while a broker of the shard is too old", older=True)
 def _(context):
     program = older_program()
     offset = context.server(NOT_FINAL, role="offset")

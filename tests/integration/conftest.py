@@ -15,6 +15,7 @@ import ctest
 import harness
 import metrics_page
 import pytest
+import released_programs
 from harness import LOGS, ROOT, SANITIZED
 from report import Case, Record
 
@@ -23,8 +24,7 @@ for module in sorted((ROOT / "tests/integration").glob("*.py")):  # importing a 
         importlib.import_module(module.stem)
 
 SHARDS = 3  # of the Google Test program, side by side: mostly they wait
-WORKERS = 4
-GATE_WORKERS = 7  # its cases wait for three quarters of their time
+WORKERS = 4 if SANITIZED else 7  # without a sanitizer, cases wait for three quarters of their time
 CONFIGURATION_HEAD = """# Configuration
 
 All settings of the servers. You can set each of them in four ways; later rows of this table override earlier ones:
@@ -64,11 +64,12 @@ def pytest_cmdline_main(config: pytest.Config) -> int | None:
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    return collector.workers(config, GATE_WORKERS if config.option.gate else WORKERS)
+    return collector.workers(config, WORKERS)
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
     options = session.config.option
+    released_programs.may_build = options.older != "none" and not options.gate
     if not (options.only or options.list or hasattr(session.config, "workerinput")):
         shutil.rmtree(LOGS, ignore_errors=True)  # who repeats one failure still needs the logs of the others
     LOGS.mkdir(parents=True, exist_ok=True)

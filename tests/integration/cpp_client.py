@@ -147,7 +147,7 @@ def _(context, agent):
     every_kind_arrives(agent, context.server("--broker.transaction.first_check=2s"))
 
 
-@case("C++ client: it works with the server of commit f34cc78")
+@case("C++ client: it works with the server of commit f34cc78", older=True)
 def _(context):
     folder = released_folder("f34cc78")
     for name in ("fulmar", "fulmarctl"):  # without the variables of the harness that they do not know

@@ -115,7 +115,7 @@ def _(context, agent):
     same(sorted(int(got.body) for one in (stuck, other) for got in one.deliveries()), list(range(600)))
 
 
-@case(f"C++ client: it falls back while a broker of {WITHOUT_STREAMS} leads, and returns to streams")
+@case(f"C++ client: it falls back while a broker of {WITHOUT_STREAMS} leads, and returns to streams", older=True)
 def _(context):
     cluster = MixedCluster(context)
     cluster.ctl("topic", "create", "t", "--type=fifo")

@@ -62,7 +62,7 @@ def _(context):
     messages.add_and_check()
 
 
-@case("finalize: it names a replica of f34cc78, which cannot join afterwards")
+@case("finalize: it names a replica of f34cc78, which cannot join afterwards", older=True)
 def _(context):
     old = older_program()
     cluster = AnyVersions(context, old)
@@ -91,7 +91,7 @@ def _(context):
     messages.add_and_check()
 
 
-@case("finalize: f34cc78 opens the data until then; afterwards it refuses, and nothing is lost")
+@case("finalize: f34cc78 opens the data until then; afterwards it refuses, and nothing is lost", older=True)
 def _(context):
     old = older_program()
     server = AnyVersion(context, *SMALL_SEGMENTS).start()

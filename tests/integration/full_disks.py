@@ -245,7 +245,10 @@ class ClusterWithSmallOffsetDisk(Cluster):
         )
 
 
-@case("full disks: a leader that began while the offset service was full leaves progress that the next one keeps")
+@case(
+    "full disks: a leader that began while the offset service was full leaves progress that the next one keeps",
+    sanitized=False,  # it creates up to 40,000 groups
+)
 def _(context):
     need_mounts()
     cluster = ClusterWithSmallOffsetDisk(context, brokers=1)

@@ -67,7 +67,7 @@ def _(context):
     check_round_trip(registry, "with the new certificate")
 
 
-@case("gateway links: brokers of commit f34cc78 serve single calls, and are named as too old for streams")
+@case("gateway links: brokers of commit f34cc78 serve single calls, and are named as too old for streams", older=True)
 def _(context):
     folder = released_folder("f34cc78")
     shards = Shards(context, registry_flags=["--server.loops=1"])  # Each loop takes its own turns.

@@ -36,17 +36,18 @@ class Case:
     name: str
     function: object
     gate: bool
+    older: bool
 
 
 CASES = []
 
 
-def case(name, gate=False, sanitized=True):
+def case(name, gate=False, sanitized=True, older=False):
     """Registers a function as a test; `name` is the sentence that holds. `gate`: it is one of the quick tests that every change must pass.
-    `sanitized`: it also exists for programs with a sanitizer."""
+    `sanitized`: it also exists for programs with a sanitizer. `older`: it runs the programs of an older release."""
     def register(function):
         if sanitized or not SANITIZED:
-            CASES.append(Case(name, function, gate))
+            CASES.append(Case(name, function, gate, older))
         return function
     return register
 
@@ -223,7 +224,7 @@ class Context:
 
     def check_outside_gate(self, needed):
         """Fails a case of the gate also on a machine that happens to have what the gate does not install."""
-        check(not self.in_gate, f"a case of the gate cannot use {needed}, because only --full installs that")
+        check(not self.in_gate, f"a case of the gate cannot use {needed}, because the gate does not install that")
 
     def write_script(self, name, text):
         return self.install(self.write(f"{name}.sh", text), name)
@@ -261,4 +262,4 @@ def run_case(one, binaries):
 
 def for_pytest(one, part, binaries):
     pattern = "^" + re.sub(r"[^\w ,:;/-]", ".", one.name) + "$"
-    return report.Case(one.name, lambda: run_case(one, binaries), again(part, binaries, pattern), kept_logs(one.name), one.gate)
+    return report.Case(one.name, lambda: run_case(one, binaries), again(part, binaries, pattern), kept_logs(one.name), one.gate, older=one.older)

@@ -146,7 +146,9 @@ def _(context):
     messages.add_and_check()
 
 
-@case("index formats: message groups and keys go from commit af129d0 to format 3 and back without a rebuild")
+@case(
+    "index formats: message groups and keys go from commit af129d0 to format 3 and back without a rebuild", older=True
+)
 def _(context):
     old = f"{released_folder('af129d0')}/fulmar"
     server = AnyVersion(context, *SMALL_SEGMENTS).restart(old)
@@ -162,7 +164,7 @@ def _(context):
         messages.add_and_check()
 
 
-@case("index formats: a replica of commit af129d0 gets message groups and keys from a leader with format 3")
+@case("index formats: a replica of commit af129d0 gets message groups and keys from a leader with format 3", older=True)
 def _(context):
     cluster = AnyVersions(context)
     messages = MessageGroups(cluster.registry)
@@ -174,7 +176,9 @@ def _(context):
     messages.add_and_check()
 
 
-@case("index formats: commit f34cc78 and this version open each other's index, and only format 2 is rebuilt")
+@case(
+    "index formats: commit f34cc78 and this version open each other's index, and only format 2 is rebuilt", older=True
+)
 def _(context):
     old = older_program()
     server = AnyVersion(context, *SMALL_SEGMENTS).restart(old)
@@ -194,7 +198,7 @@ def _(context):
         messages.add_and_check()
 
 
-@case("index formats: both versions serve the restored backup of a server with format 3")
+@case("index formats: both versions serve the restored backup of a server with format 3", older=True)
 def _(context):
     old = older_program()
     server = AnyVersion(context, *SMALL_SEGMENTS).start()
@@ -210,7 +214,9 @@ def _(context):
     restored.check_opened(3)
 
 
-@case("index formats: format 2 is refused while a replica runs commit f34cc78, and comes when it is upgraded")
+@case(
+    "index formats: format 2 is refused while a replica runs commit f34cc78, and comes when it is upgraded", older=True
+)
 def _(context):
     cluster = AnyVersions(context, older_program())
     messages = Messages(cluster.registry)
@@ -236,7 +242,7 @@ def _(context):
     messages.add_and_check()
 
 
-@case("index formats: an empty replica of either version takes the index of a leader of either version")
+@case("index formats: an empty replica of either version takes the index of a leader of either version", older=True)
 def _(context):
     old = older_program()
     cluster = AnyVersions(context)

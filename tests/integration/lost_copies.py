@@ -256,7 +256,7 @@ def _(context):
     until(lambda: dead_letters(server) == 0, SECONDS, "the shorter time applies")
 
 
-@case("kept for the absent: dead letters keep their time through a visit of f34cc78")
+@case("kept for the absent: dead letters keep their time through a visit of f34cc78", older=True)
 def _(context):
     server = dead_letter_of_kept_topic(context, "--keep-unconsumed", "720h", flags=[NOT_FINAL])
     server.ctl("topic", "delete", "t")

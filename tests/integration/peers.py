@@ -210,7 +210,7 @@ def _(context):
     same(cluster.all[1].server.process.poll(), None, "the owner's exit code")
 
 
-@case("peers: so does one of version 0.2.0")
+@case("peers: so does one of version 0.2.0", older=True)
 def _(context):
     check_standalone_grows(context, pathlib.Path(released_folder("3762089")))
 

@@ -61,16 +61,16 @@ def check_opens(source, context):
         expect(shards, {body for body in bodies if body.startswith("new")}, group="after")
 
 
-@case("released twins: a topic with two ids has all its messages, from the data of 3762089")
+@case("released twins: a topic with two ids has all its messages, from the data of 3762089", older=True)
 def _(context):
     check_opens("data", context)
 
 
-@case("released twins: a topic with two ids has all its messages, from the backups of 3762089")
+@case("released twins: a topic with two ids has all its messages, from the backups of 3762089", older=True)
 def _(context):
     check_opens("backups", context)
 
 
-@case("released twins: a topic with two ids has all its messages, from the bucket of 3762089")
+@case("released twins: a topic with two ids has all its messages, from the bucket of 3762089", older=True)
 def _(context):
     check_opens("bucket", context)

@@ -80,7 +80,7 @@ def _(context):
     same(sorted(one["body"] for one in server.receive("t", "g", len(BODIES))), BODIES)
 
 
-@case(f"reset handles: a transfer keeps them void, and {WITHOUT_STREAMS} reads such progress")
+@case(f"reset handles: a transfer keeps them void, and {WITHOUT_STREAMS} reads such progress", older=True)
 def _(context):
     cluster = MixedCluster(context)
     registry = cluster.registry

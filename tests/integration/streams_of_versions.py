@@ -40,7 +40,7 @@ class MixedCluster(Cluster):
         until(is_called, 60, "the registry has heard of the new leader")
 
 
-@case(f"streams: a leader of {WITHOUT_STREAMS} refuses them, and delivers exactly what they left open")
+@case(f"streams: a leader of {WITHOUT_STREAMS} refuses them, and delivers exactly what they left open", older=True)
 def _(context):
     cluster = MixedCluster(context)
     registry = cluster.registry

@@ -8,6 +8,7 @@ import dataclasses
 import functools
 import os
 import pathlib
+import random
 import signal
 import subprocess
 import sys
@@ -48,6 +49,7 @@ def pytest_addoption(parser):
     add("--mode", choices=MODES, action="append", help="only this one (may be repeated)")
     add("--lang", default="", help=f"comma-separated; default: all, {' and '.join(LONG_LANGUAGES)} in the long form only")
     add("--scenario", action="append", help="only this one (may be repeated)")
+    add("--slow", action="store_true", help="only the scenarios that the short form leaves out, each in its short form")
     add("--as", dest="label", help="only the run that the output names so: a language, a pair such as java-go, or all")
     add("--previous", type=pathlib.Path, help="directory of an earlier fulmar, from which an upgrade begins")
     add("--previous-commit", help="the same, built from this commit by tools/build-released")
@@ -138,10 +140,10 @@ class Run:
                              *(["--lang", options.lang] if options.lang else []), *(["--long"] if options.long else []),
                              *(["--previous", options.previous] if options.previous else []))
         self.scenarios[name] = lang, s
-        return Case(name, functools.partial(self.unit, lang, s), again, self.logs)
+        return Case(name, functools.partial(self.unit, lang, s), again, self.logs, older=s.upgrades)
 
     def has_place_for(self, s):
-        if s.long and not self.options.long:
+        if s.long != self.options.slow and not self.options.long:
             return False
         if s.standalone:
             return self.mode == "standalone" or (s.direct and self.mode == "replicas-direct") or (s.gateway and self.mode == "gateway")
@@ -158,11 +160,13 @@ class Run:
             wanted = [lang for lang in self.options.languages if lang in languages_of(s)]
             if s.together:
                 wanted = [TOGETHER] if len(wanted) > 1 else []
+            if self.mode == "split" and self.mode not in s.gate and wanted and not (only or self.options.long):
+                wanted = [random.Random(f"{self.options.seed}/{s.name}").choice(wanted)]  # all have run it in the mode standalone
             if self.options.gate:
                 wanted = [lang for lang in wanted if (self.mode in s.gate and lang != "cpp") or f"{self.mode} {lang}" in s.gate]
             yield from ((lang, s) for lang in wanted)
         with_main_job = ["standalone"] if self.options.gate else ["standalone", "split", "gateway"] if self.options.long else ["standalone", "split"]
-        if "main_job" in only if only else self.mode in with_main_job:
+        if "main_job" in only if only else self.mode in with_main_job and not self.options.slow:
             ring = [lang for lang in self.options.languages if lang in LANGUAGES and not (self.options.gate and lang == "cpp")]
             for sender, receiver in main_job.pairs(ring, self.options.long):
                 yield f"{sender}-{receiver}", Scenario("main_job", lambda c, a=sender, b=receiver: main_job.run(c, a, b), frozenset())
@@ -198,7 +202,7 @@ class Years(Run):
         self.teams = [lang for lang in life.LANGUAGES if lang in options.languages]
 
     def units(self):
-        if self.teams and not self.options.scenario:
+        if self.teams and not (self.options.scenario or self.options.slow):
             for seed in range(self.options.seed, self.options.seed + self.options.years):
                 yield str(seed), Scenario("of_ordinary_life", life.live, frozenset(), own_server=True)
 

@@ -307,7 +307,7 @@ def sql_filter(c):
     check(False, "a bad expression was taken")
 
 
-@scenario()
+@scenario(standalone=True)
 def higher_priority_comes_first(c):
     """In a topic of type priority the higher number comes first and equal ones in the order of their sending."""
     topic, group = c.topic(kind="priority", queues=10), c.group()
@@ -320,7 +320,7 @@ def higher_priority_comes_first(c):
     check(ids(seen) == wanted, f"came as {ids(seen)}, wanted {wanted}")
 
 
-@scenario()
+@scenario(standalone=True)
 def expired_message_does_not_come(c):
     """A message whose property FULMAR_TTL_MS is over is passed over, the others come."""
     topic, group = c.topic(), c.group()
@@ -332,7 +332,7 @@ def expired_message_does_not_come(c):
     check_nothing_left(simple)
 
 
-@scenario()
+@scenario(standalone=True)
 def suspended_group_gets_nothing(c):
     """Nothing comes while a group is suspended; its resumption brings what was sent meanwhile."""
     topic, group = c.topic(), c.group()
