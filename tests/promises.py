@@ -4,7 +4,7 @@ import re
 
 OFFICIAL = ["java", "go", "node", "python"]
 CLASSIC = ["java-classic", "java-classic-4", "go-classic"]
-RELEASED = ["9e0ce7a", "f34cc78", "af129d0", "3762089"]
+RELEASED = ["9e0ce7a", "f34cc78", "af129d0", "3762089"]  # the releases with older formats, which upgrades begin with
 
 # For each part: a promise, and how the name of a test begins that guards it (a regular expression).
 PROMISES = {

@@ -2,7 +2,6 @@
 
 import contextlib
 import io
-import json
 import os
 import pathlib
 import shutil
@@ -13,9 +12,11 @@ import unittest
 from unittest import mock
 
 import ctest
+import parts
 import promises
 import report
 import run
+from previous import accepted
 
 
 def records_of(program, limit=60):
@@ -37,17 +38,38 @@ def pytest_cases():
     runs["program"] = lambda: [report.Record("PASS", "first"), report.Record("FAIL", "second")]
     return [report.Case(name, run, f"repeat {name}") for name, run in runs.items()]
 """
+LIMIT = "Some tests fail"
+LIMITS = f"""
+import known_limits, report
+def body(failure=""):
+    assert not failure, failure
+def expecting(heading, failure):
+    return lambda: known_limits.known_limit(heading, "^the usual")(body)(failure)
+def pytest_cases():
+    runs = dict(met=expecting("{LIMIT}", "the usual failure"), gone=expecting("{LIMIT}", ""))
+    runs.update(other=expecting("{LIMIT}", "another failure"), unknown=expecting("Some tests", "the usual failure"))
+    return [report.Case(name, run, "") for name, run in runs.items()]
+"""
+MANY = """
+import report
+def pytest_cases():
+    return [report.Case(str(number), lambda: None, "", older=number < 3) for number in range(20)]
+"""
 
 
-def records_of_pytest(*options):
-    """What tools/test makes of a part that pytest runs, and whose conftest.py is PART."""
-    with tempfile.TemporaryDirectory() as folder, contextlib.redirect_stdout(io.StringIO()):
-        part = pathlib.Path(folder, "tests", "part")
-        part.mkdir(parents=True)
+def records_of_pytest(*options, part=PART):
+    """What tools/test makes of a part that pytest runs, and whose conftest.py has this text."""
+    with tempfile.TemporaryDirectory() as root, contextlib.redirect_stdout(io.StringIO()):
+        folder, page = pathlib.Path(root, "tests", "part"), pathlib.Path(root, "docs", "limits.md")
+        folder.mkdir(parents=True)
         for path in (*report.ROOT.glob("tests/*.py"), report.ROOT / "tests/pytest.ini"):
-            shutil.copy(path, part.parent)
-        (part / "conftest.py").write_text(PART)
-        return run.run([shutil.copy(report.ROOT / "tests/torture/run", part), "--bin=.", *options], part / "log", 60)
+            shutil.copy(path, folder.parent)
+        (folder / "conftest.py").write_text(part)
+        page.parent.mkdir()
+        page.write_text(f"### {LIMIT}\n")
+        return run.run(
+            [shutil.copy(report.ROOT / "tests/torture/run", folder), "--bin=.", *options], folder / "log", 60
+        )
 
 
 @mock.patch.dict(os.environ, FULMAR_SEED="77")
@@ -100,75 +122,62 @@ class RunnerTest(unittest.TestCase):
         self.assertEqual(subprocess.getoutput(report.command_line("printf", "%s", name)), name)
 
     def test_a_promise_without_a_test_is_found(self):
-        self.assertEqual(list(promises.PROMISES), [part.name for part in run.GATE])
+        self.assertEqual(list(promises.PROMISES), [part.name for part in parts.GATE])
         self.assertEqual(promises.unguarded("checks", ["layers", "the page passes"]), ["linters and type checks"])
 
     def test_the_readmes_command_needs_no_linter_and_no_second_compiler(self):
-        self.assertEqual({preset for part in run.USUAL for preset in part.builds}, {"release"})
-        self.assertFalse({"lint", "fuzz", "tidy"} & {name for part in run.USUAL for name in part.needs + part.wants})
+        self.assertEqual({preset for part in parts.USUAL for preset in part.builds}, {"release"})
+        self.assertFalse(
+            {"lint", "fuzz", "tidy"} & {name for part in parts.USUAL for name in [*part.needs, *part.wants]}
+        )
 
-    def test_the_hosted_workflow_has_a_job_for_every_part(self):
-        workflow = (report.ROOT / ".github/workflows/ci.yml").read_text()
-        self.assertIn(json.dumps([part.name for part in run.FULL]), workflow)
+    def test_a_known_limit_is_expected_until_it_is_gone(self):
+        records = {record.name: record for record in records_of_pytest("--numprocesses=0", part=LIMITS)}
+        self.assertRegex(str(records["met"]), f'^XFAIL met .*: the known limit "{LIMIT}"$')
+        self.assertEqual([record.word for record in records.values()], ["PASS", "FAIL", "FAIL", "FAIL"])
+        self.assertIn("is gone", records["gone"].text)
+        self.assertIn("another failure", records["other"].text)
+        self.assertIn("has no limit called", records["unknown"].text)
+
+    def test_shares_divide_the_cases_of_a_part(self):
+        shares = [records_of_pytest("--numprocesses=0", f"--share={number}/2", part=MANY) for number in (1, 2)]
+        self.assertEqual(sorted(int(record.name) for share in shares for record in share), list(range(20)))
+
+    def test_cases_with_older_programs_can_run_apart(self):
+        only, none = (records_of_pytest("--numprocesses=0", f"--older={how}", part=MANY) for how in ("only", "none"))
+        self.assertEqual([int(record.name) for record in only + none], list(range(20)))
+        self.assertEqual(len(only), 3)
 
 
-class FullTest(unittest.TestCase):
-    """In a clone of its own, with parts that only note that they ran."""
+class PreviousReleaseTest(unittest.TestCase):
+    def release(self, text):
+        path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "release.toml")
+        path.write_text(f'commit = "abc"\n[[accepted]]\ncase = "a"\n{text}')
+        return accepted.read(path)
 
-    def setUp(self):
-        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        (self.root / ".gitignore").write_text("build\n")
-        for command in ("init", "add .", "-c user.name=test -c user.email=test@localhost commit --message=test"):
-            subprocess.run(["git", *command.split()], cwd=self.root, capture_output=True, check=True)
-        self.names = [part.name for part in run.FULL]
-
-    def full(self, *arguments, during=lambda name: "PASS"):
-        """Returns the exit status, the parts that ran, and the output."""
-        ran, output = [], io.StringIO()
-
-        def run_part(part, _):
-            ran.append(part.name)
-            return [report.Record(during(part.name), "a test")]
-
-        with (
-            mock.patch.multiple(run, ROOT=self.root, prepare=lambda _: {}, run_part=run_part),
-            mock.patch.object(sys, "argv", ["run", "--full", *arguments]),
-            contextlib.redirect_stdout(output),
+    def test_only_the_listed_failure_of_a_listed_case_is_accepted(self):
+        release = self.release('failure = "got 2"\ncorrected = "it wanted 1"')
+        for said, wanted in (
+            (("FAIL", "a", "got 2"), "PASS"),
+            (("FAIL", "a", "got 3"), "FAIL"),
+            (("FAIL", "b", "got 2"), "FAIL"),
+            (("SKIP", "a", "got 2"), "SKIP"),
+            (("PASS", "a"), "FAIL"),
+            (("PASS", "b"), "PASS"),
         ):
-            return run.main(), ran, output.getvalue()
+            self.assertEqual(release.judge(report.Record(*said)).word, wanted, said)
 
-    def test_an_interrupted_run_names_what_is_missing_and_goes_on_there(self):
-        def interrupt(name):
-            if name == self.names[2]:
-                raise KeyboardInterrupt
-            return "PASS"
+    def test_nothing_is_accepted_for_another_reason(self):
+        for text in (
+            'failure = "x"',
+            'failure = "x"\ndocumented = "y"',
+            'corrected = "y"',
+            'failure = ""\ngenerated = "y"',
+        ):
+            self.assertRaises(SystemExit, self.release, text)
 
-        self.assertRaises(KeyboardInterrupt, self.full, during=interrupt)
-        status, ran, said = self.full("--status")
-        self.assertEqual((status, ran), (1, []))
-        self.assertIn(f"still missing: {', '.join(self.names[2:])}\n", said)
-        status, ran, said = self.full()
-        self.assertEqual((status, ran), (0, self.names[2:]))
-        self.assertTrue(said.endswith(f"{len(self.names)} passed, 0 failed\n"), said)
-
-    def test_a_failure_stands_until_its_part_is_named(self):
-        self.full(during=lambda name: "FAIL" if name == "fuzz" else "PASS")
-        self.assertEqual(self.full()[:2], (1, []))
-        self.assertEqual(self.full("fuzz")[:2], (0, ["fuzz"]))
-        self.assertEqual(self.full("--status")[:2], (0, []))
-
-    def test_results_count_only_for_the_same_code_and_seed(self):
-        self.full()
-        with mock.patch.dict(os.environ, FULMAR_SEED="78"):
-            self.assertEqual(self.full()[1], self.names)
-        for name in (".gitignore", "new.cc"):
-            (self.root / name).write_text("build\nother\n")
-            self.assertEqual(self.full()[1], self.names)
-
-    def test_a_part_that_ran_while_the_code_changed_is_not_kept(self):
-        self.full("unit", during=lambda _: (self.root / "new.cc").touch() or "PASS")
-        (self.root / "new.cc").unlink()
-        self.assertEqual(self.full()[1], self.names)
+    def test_the_real_list_can_be_read(self):
+        self.assertRegex(accepted.read(report.ROOT / "tests/previous/release.toml").commit, "^[0-9a-f]{7,40}$")
 
 
 class CiTest(unittest.TestCase):
@@ -192,7 +201,7 @@ class CiTest(unittest.TestCase):
         self.assertEqual(self.ci(good, "exit 1")[0], 1)
 
     def test_its_two_calls_are_the_whole_gate(self):
-        self.assertEqual([part.name for part in run.GATE if part not in run.USUAL], ["checks", "sanitizers"])
+        self.assertEqual([part.name for part in parts.GATE if part not in parts.USUAL], ["checks", "sanitizers"])
 
 
 if __name__ == "__main__":

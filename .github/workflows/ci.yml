@@ -1,4 +1,4 @@
-# The gate for every change, and all tests every night. What they do is decided by .ci/run, which you can also run yourself.
+# The gate for every change, and every slice of the other tests every night. What they do is decided by .ci/run, which you can also run yourself.
 name: CI
 
 on:
@@ -10,7 +10,7 @@ on:
   workflow_dispatch:
     inputs:
       full:
-        description: Run all tests, not only the gate
+        description: Run every slice instead of the gate
         type: boolean
 
 permissions:
@@ -21,18 +21,29 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  slices:
+    runs-on: ubuntu-latest
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - id: list
+        run: echo "names=$(python3 tests/slices.py)" >>"$GITHUB_OUTPUT"
+
   test:
+    needs: slices
     strategy:
       fail-fast: false
       matrix:
-        # --full builds the previous release, which needs Debian 12.
+        # Slices build older releases and use the thread sanitizer, which need Debian 12.
         debian: ${{ fromJSON((github.event_name == 'schedule' || inputs.full) && '["12"]' || '["12", "13"]') }}
-        # Each part of --full is a job of its own, because together they can exceed the limit of six hours.
-        part: ${{ fromJSON((github.event_name == 'schedule' || inputs.full) && '["checks", "unit", "integration", "console", "deploy", "interop", "torture", "explore", "fuzz", "sanitizers"]' || '["gate"]') }}
+        slice: ${{ fromJSON((github.event_name == 'schedule' || inputs.full) && needs.slices.outputs.names || '["gate"]') }}
     env:
       LANG: C.UTF-8
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    timeout-minutes: 210
     container:
       image: debian:${{ matrix.debian }}
       # Tests mount small disks, make network namespaces and run containers, and .ci/run allows no skipped test.
@@ -49,24 +60,38 @@ jobs:
         with:
           fetch-depth: 0 # the previous release is built from its commit, and the linters compare with an earlier one
           persist-credentials: false
-      - uses: actions/cache@v4
+      - id: cache
+        uses: actions/cache/restore@v4
         with:
           path: |
             ~/.cache
             ~/.cargo/registry
-          key: debian-${{ matrix.debian }}-${{ matrix.part }}-${{ github.run_id }}
+          key: debian-${{ matrix.debian }}-${{ matrix.slice }}-${{ github.run_id }}
           restore-keys: |
-            debian-${{ matrix.debian }}-${{ matrix.part }}-
+            debian-${{ matrix.debian }}-${{ matrix.slice }}-
             debian-${{ matrix.debian }}-gate-
       - name: Install micromamba, which fetches the object storages
-        if: matrix.part != 'gate'
+        if: matrix.slice != 'gate'
         uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: .ci/run ${{ matrix.part != 'gate' && format('--full {0}', matrix.part) || '' }}
-      - if: failure()
+      # This limit is shorter than the job's, so that the steps below also run after a time-out.
+      - run: .ci/run ${{ matrix.slice != 'gate' && format('--slice {0}', matrix.slice) || '' }}
+        timeout-minutes: 180
+      - if: failure() || cancelled()
         uses: actions/upload-artifact@v4
         with:
-          name: logs-debian-${{ matrix.debian }}-${{ matrix.part }}
-          path: build/logs
+          name: logs-debian-${{ matrix.debian }}-${{ matrix.slice }}
+          path: |
+            build/logs
+            build/previous/*/build/logs
+            build/dev/broken
+            tests/record.json
+      - if: ${{ !cancelled() && steps.cache.outcome == 'success' }}
+        uses: actions/cache/save@v4
+        with:
+          path: |
+            ~/.cache
+            ~/.cargo/registry
+          key: ${{ steps.cache.outputs.cache-primary-key }}

@@ -7,6 +7,7 @@ import tempfile
 
 import arm64
 import image
+import last_runs
 from containers import ROOT, podman, run
 from image import IMAGE, VERSION
 from report import Skip
@@ -42,11 +43,11 @@ def load(archive):
 
 
 def a_release_is_complete_and_its_image_serves(binaries):
-    if run("git", "status", "--short"):
+    if last_runs.changed_files(ROOT):
         raise Skip("a release is made of a commit, and the checkout has changes")
     with tempfile.TemporaryDirectory() as folder:
         out, unpacked = pathlib.Path(folder) / "out", pathlib.Path(folder) / "package"
-        run("tools/release", "--out", out, seconds=7200)
+        run("tools/release", "--rehearse", "--out", out, seconds=7200)
 
         assert {path.name for path in out.iterdir()} == {*FILES, "SHA256SUMS"}
         checked = run("env", "-C", out, "sha256sum", "--check", "SHA256SUMS")

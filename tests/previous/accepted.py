@@ -1,0 +1,42 @@
+"""Reads release.toml, and holds the results of the release's tests against it."""
+
+import dataclasses
+import pathlib
+import re
+import tomllib
+
+from report import Record
+
+REASONS = {"corrected": "it expects a wrong result", "generated": "it compares generated text"}
+
+
+@dataclasses.dataclass(frozen=True)
+class Accepted:
+    failure: str  # an expression for what the case says when it fails for this reason
+    why: str
+
+
+@dataclasses.dataclass(frozen=True)
+class Release:
+    commit: str
+    accepted: dict[str, Accepted]  # by the name of the case
+    alone: list[str]
+
+    def judge(self, record: Record) -> Record:
+        if not (accepted := self.accepted.get(record.name)):
+            return record
+        if record.word == "PASS":
+            return dataclasses.replace(record, word="FAIL", text="it passes, so remove it from release.toml")
+        if record.word == "FAIL" and re.search(accepted.failure, record.text):
+            return dataclasses.replace(record, word="PASS", text=accepted.why, expected_failure=True)
+        return record
+
+
+def read(path: pathlib.Path) -> Release:
+    file, accepted = tomllib.loads(path.read_text(encoding="utf-8")), {}
+    for entry in file.get("accepted", []):
+        reasons = [key for key in REASONS if set(entry) == {"case", "failure", key} and all(entry.values())]
+        if not reasons:
+            raise SystemExit(f"{path.name}: {entry} needs exactly `case`, `failure`, and `corrected` or `generated`")
+        accepted[entry["case"]] = Accepted(entry["failure"], f"{REASONS[reasons[0]]}: {entry[reasons[0]]}")
+    return Release(file["commit"], accepted, file.get("alone", []))

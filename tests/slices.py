@@ -1,0 +1,146 @@
+"""All tests outside the gate, cut into slices. Each runs within LIMIT_SECONDS on two cores, once it is built.
+
+A slice needs at most one kind of build beyond `release`. Run as a program, this prints the names for the hosted workflow.
+"""
+
+import dataclasses
+import json
+
+import parts
+from parts import BUILD_OLDER, CHECKS, CONSOLE, DEPLOY, INSTALL_CLIENTS, INTEGRATION, INTEROP, PREVIOUS, Part
+
+LIMIT_SECONDS = 40 * 60
+
+
+@dataclasses.dataclass(frozen=True)
+class Slice:
+    name: str
+    what: str
+    parts: list[Part]
+
+
+def shares(name: str, what: str, part: Part, count: int) -> list[Slice]:
+    """Divides the tests of a part among several slices."""
+    return [
+        Slice(f"{name}-{number}", f"{what}, share {number} of {count}", [part.but(f"--share={number}/{count}")])
+        for number in range(1, count + 1)
+    ]
+
+
+def clients(*arguments: str) -> Part:
+    return INTEROP.but("--older=none", *arguments)
+
+
+def upgrades(*arguments: str) -> Part:
+    return INTEROP.but("--older=only", *parts.UPGRADE_FROM, *arguments, prepares=[INSTALL_CLIENTS, BUILD_OLDER[-1]])
+
+
+def profiled(part: Part, *arguments: str) -> Part:
+    return part.but(*arguments, programs="profiled", after_builds=[["tools/build-profiled"]])
+
+
+def deploy(group: str, *wants: str, **changes: object) -> Part:
+    return DEPLOY.but(f"--group={group}", wants=wants, **changes)
+
+
+def sanitizers(step: str, builds: dict[str, list[str]], **changes: object) -> Part:
+    return parts.SANITIZERS.but(f"--only={step}", builds=builds, **changes)
+
+
+def fresh_system(name: str, what: str, choice: str) -> Slice:
+    """Making the system and compiling in it is the slice's build."""
+    arguments = [choice, "--keep=build/systems"]
+    builds, command = {"release": ["fulmar", "fulmarctl"]}, ["tests/systems/run", *arguments, "--build"]
+    part = Part("systems", what, LIMIT_SECONDS, builds, ["containers"], after_builds=[command], arguments=arguments)
+    return Slice(name, f"the README's commands on {what}", [part])
+
+
+RUST = INTEROP.but(
+    "--long",
+    "--lang=rust",
+    "--mode=standalone",
+    name="rust",
+    folder="interop",
+    prepares=[[*INSTALL_CLIENTS, "--lang=rust"]],
+)
+UNDER_ASAN = {"release": parts.FOR_INTEGRATION, "dev": parts.FOR_INTEROP}
+UNDER_TSAN = {"release": parts.FOR_INTEGRATION, "tsan": ["fulmar_core_tests", "fulmar"]}
+BUILD_IMAGE = ["tests/deploy/run", "--only=the_image_is_built"]
+BUILD_ARM64 = ["tools/build", "arm64", "fulmar"]
+BUILD_PACKAGES = [["tools/package"], ["env", "FULMAR_CROSS=arm64", "tools/package"]]
+
+# Slices that have never run come due in this order.
+SLICES = [
+    Slice("integration", "every integration case", [INTEGRATION.but("--older=none")]),
+    Slice("previous", "the integration tests of the last release, unchanged", [PREVIOUS.but("--older=none")]),
+    Slice("clients", "every client on one server", [clients("--mode=standalone")]),
+    Slice(
+        "clients-split",
+        "every client on separate services, and a year",
+        [clients("--mode=split", "--mode=gateway", "--mode=year")],
+    ),
+    Slice(
+        "clients-replicas",
+        "every client while replicas fail",
+        [clients("--mode=replicas", "--mode=replicas-direct")],
+    ),
+    Slice("clients-slow", "the slowest scenarios, and Rust's client", [clients("--slow"), RUST]),
+    Slice("console", "every page and action of the console", [CONSOLE]),
+    Slice("explore", "every seeded test with fresh seeds", [parts.EXPLORE]),
+    Slice("chart", "chart, alerts, dashboards and the C++ client's package", [deploy("chart", "issuers")]),
+    Slice(
+        "older",
+        "clusters and data that older programs share with today's",
+        [
+            INTEGRATION.but("--older=only", prepares=BUILD_OLDER),
+            PREVIOUS.but("--older=only", prepares=BUILD_OLDER),
+            upgrades("--mode=replicas"),
+        ],
+    ),
+    Slice("faults", "every single fault and an upgrade, with each client", [upgrades("--slow")]),
+    Slice(
+        "fuzz",
+        "the fuzzers, and clang's thread roles",
+        [parts.FUZZ, sanitizers("roles", {"dev": ["fulmar_libraries"]}, wants=[])],
+    ),
+    Slice("lint", "the slow linters on all new files, and the manual's site", [CHECKS]),
+    Slice("tsan", "the core and the event loops under TSan", [sanitizers("tsan", UNDER_TSAN, wants=[])]),
+    *shares("asan-unit", "the unit tests under ASan and UBSan", parts.UNIT, 3),
+    *shares("asan-integration", "the integration cases under ASan and UBSan", sanitizers("asan", UNDER_ASAN), 4),
+    Slice(
+        "profiled",
+        "the server of packages and images, and its package",
+        [
+            profiled(parts.TORTURE),
+            profiled(parts.GATE_INTEGRATION),
+            profiled(parts.GATE_INTEROP),
+            profiled(deploy("package", "containers")),
+        ],
+    ),
+    Slice(
+        "image",
+        "the image, built from a clean clone",
+        [deploy("image", "containers", "java", after_builds=[BUILD_IMAGE])],
+    ),
+    Slice("compose", "the compose file on a Docker engine", [deploy("compose", "containers")]),
+    Slice("kubernetes", "the chart on a real kubelet", [profiled(deploy("kubernetes", "containers", "java"))]),
+    Slice(
+        "kubernetes-upgrade",
+        "a released chart is upgraded on a real kubelet",
+        [deploy("kubernetes-upgrade", "containers", prepares=[BUILD_OLDER[-1]])],
+    ),
+    Slice("arm64", "the stored formats on arm64", [deploy("arm64", "arm64", after_builds=[BUILD_ARM64])]),
+    Slice(
+        "release", "the files of a release", [deploy("release", "containers", "release", after_builds=BUILD_PACKAGES)]
+    ),
+    fresh_system("debian-12", "a fresh Debian 12", "--debian=12"),
+    fresh_system("debian-13", "a fresh Debian 13", "--debian=13"),
+    fresh_system("conda", "another Linux with conda-forge", "--conda"),
+]
+
+# The gate never comes due, because the CI runs it for every change. But a release needs it in the record.
+GATE = Slice("gate", "what every change must pass", parts.GATE)
+BY_NAME = {one.name: one for one in [GATE, *SLICES]}
+
+if __name__ == "__main__":
+    print(json.dumps([one.name for one in SLICES]))
