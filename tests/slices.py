@@ -122,7 +122,11 @@ SLICES = [
         "the image, built from a clean clone",
         [deploy("image", "containers", "java", after_builds=[BUILD_IMAGE])],
     ),
-    Slice("compose", "the compose file on a Docker engine", [deploy("compose", "containers")]),
+    Slice(
+        "compose",
+        "the compose file on a Docker engine",
+        [deploy("compose", "containers", "docker", prepares=[[*INSTALL_CLIENTS, "--lang=python"]])],
+    ),
     Slice("kubernetes", "the chart on a real kubelet", [profiled(deploy("kubernetes", "containers", "java"))]),
     Slice(
         "kubernetes-upgrade",

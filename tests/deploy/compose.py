@@ -6,13 +6,13 @@ import tempfile
 import urllib.request
 
 import containers
+import docker_engine
 import image
 from containers import ROOT, run, wait_until
-from report import Skip
 
 PROJECT = "fulmar-compose-test"
 PORTS = {"FULMAR_PORT": "28181", "FULMAR_SECOND_PORT": "28182", "PROMETHEUS_PORT": "28190"}
-PROMETHEUS = "localhost/prometheus:test"
+IMAGE, PROMETHEUS = "localhost/fulmar:compose-test", "localhost/prometheus:test"
 PROCESSES = 6  # registries, offset service, brokers
 START_SECONDS = 120
 
@@ -53,11 +53,13 @@ def await_start(condition, what):
 
 
 def one_command_starts_a_cluster_that_goes_on_without_a_broker(binaries):
-    """Needs the image, and a Docker engine that runs."""
-    if subprocess.run("docker info && command -v docker-compose", shell=True, capture_output=True, check=False).returncode != 0:
-        raise Skip("no Docker engine runs, or docker-compose is not installed")
-    give_to_docker(image.IMAGE, f"fulmar:{image.VERSION}")
+    image.make_of(binaries, IMAGE)
     make_prometheus()
+    docker_engine.run_beside(lambda: check_cluster(binaries))
+
+
+def check_cluster(binaries):
+    give_to_docker(IMAGE, f"fulmar:{image.VERSION}")
     give_to_docker(PROMETHEUS, PROMETHEUS)
     endpoint = f"127.0.0.1:{PORTS['FULMAR_PORT']}"
     ctl = [binaries / "fulmarctl", "--endpoint", endpoint]
