@@ -98,7 +98,7 @@ groups:
           description: >-
             The leader's disk is full, or so many others are that no majority can store messages. Deliveries and acknowledgements go on, because each
             replica keeps a reserve for them. `fulmarctl shard list` shows the free space of every replica. Make the volume larger, or
-            `broker.retention.time` shorter. Sends then resume by themselves within seconds.
+            give up a topic's oldest messages with `fulmarctl topic update TOPIC --retention-bytes SIZE`. Sends resume by themselves once there is room.
           impact: "Clients are affected now"
       - alert: FulmarDiskFull
         expr: fulmar_log_space_exhausted == 1
@@ -346,8 +346,8 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value }} messages behind in {{ $labels.topic }}, and falling further behind"
           description: >-
-            Its consumers are not running, or are slower than the producers. `fulmarctl group describe GROUP` shows the backlog and the deliveries of
-            each queue. A suspended group looks the same: `fulmarctl group resume` lets it continue.
+            Its consumers are not running, or are slower than the producers. `fulmarctl group why GROUP` names the cause and its remedy.
+            A suspended group looks the same: `fulmarctl group resume` lets it continue.
       - alert: FulmarGroupLosesMessages
         expr: |
           increase(fulmar_broker_dropped_unconsumed_total[15m]) > 0 or (fulmar_broker_dropped_unconsumed_total > 0 unless fulmar_broker_dropped_unconsumed_total offset 15m)
