@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import json
+import select
 
 from classic_consumer import FIRST, MEMBERS_CHANGED, UNREGISTER, Consumer, Member
 from classic_port import SUCCESS
@@ -9,6 +10,7 @@ from classic_producer import SEND, Producer, text_of
 from classic_sends import QUICK_CHECKS
 from event_loops import LOOPS, ManyLoops, check_loads, connections_of_loops
 from harness import case, check, same, until
+from known_limits import known_limit
 
 SEND_REPLY, PUSH_REPLY, CONSUMERS, PRODUCERS, RUNNING_INFO = 325, 326, 203, 204, 307
 SECONDS = 30
@@ -95,16 +97,27 @@ def check_replies(server):
     close([replier])
 
 
-def check_order(server, name):
-    """Commits are one-way, so only the order of the connection puts the messages in theirs.
+def unchecked_halves(producer, topic, bodies):
+    return [producer.half(topic, body, CHECK_IMMUNITY_TIME_IN_SECONDS=600) for body in bodies]
 
-    These halves are not checked, because the shard lets other commits pass one whose check it is writing.
-    """
+
+def halves_being_checked(producer, topic, bodies):
+    """Returns at the moment at which a question arrives, which is when the shard begins to write that check."""
+    numbers = [producer.half(topic, body) for body in bodies]
+    producer.questions()  # The checks of these earlier questions may be written already.
+    check(select.select([producer.socket], [], [], SECONDS)[0], "the producer is not asked")
+    return numbers
+
+
+def check_order(server, name, send_halves=unchecked_halves):
+    """Commits are one-way, so only the order of the connection puts the messages in theirs."""
     producer, bodies = Producer(server, name, client=name).heartbeat(), [b"%d" % number for number in range(30)]
-    for number in [producer.half(name, body, CHECK_IMMUNITY_TIME_IN_SECONDS=600) for body in bodies]:
+    for number in send_halves(producer, name, bodies):
         producer.end(number, one_way=True)
     member = Member(server, name, [name], f"{name}-member", start=FIRST)
-    same([one.body for one in member.consume(len(bodies), SECONDS)], bodies, name)
+    received = [one.body for one in member.consume(len(bodies), SECONDS)]
+    same(sorted(received), sorted(bodies), f"the messages of {name}")
+    same(received, bodies, f"the order of {name}")
     member.leave()
 
 
@@ -131,3 +144,11 @@ def _(context):
     cluster.await_ready()
     check_all(context, cluster.registry)
     check_replies(cluster.brokers[0])
+
+
+@case("loops: the commits of one connection keep their order while their transactions are being checked")
+@known_limit("Commits overtake each other", r"^the order of checked\d+: got")
+def _(context):
+    server = context.server(f"--server.loops={LOOPS}", *QUICK_CHECKS)
+    for number in range(40):  # A commit meets the write of its check in most rounds, but not in each.
+        check_order(server, f"checked{number}", halves_being_checked)
