@@ -13,6 +13,7 @@ import threading
 from classic_client import Client
 from classic_port import SUCCESS
 from harness import SMALL_SEGMENTS, Server, Skip, case, check, free_address, port_of, same, until
+from known_limits import known_limit
 
 ROLES = ("offset", "registry", "broker")
 LOGS = {"offset": "offset", "broker": "shard-0"}
@@ -336,21 +337,28 @@ def _(context):
             machine.servers[role].ctl("topic", "create", f"{role}-{machine.number}")
 
 
-@case("servers of another cluster, with their data or without our secret, are refused and harm nothing")
-def _(context):
-    def await_identity(machines):
-        files = [machine.servers["offset"].data / "offset/log/members" for machine in machines.all]
-        until(lambda: all(one.exists() and one.read_text().startswith("cluster:") for one in files), SECONDS, "an id")
+def members_files(cluster):
+    """In these, the replicas of the offset service keep the identity of their cluster and each other's addresses."""
+    return [machine.servers["offset"].data / "offset/log/members" for machine in cluster.all]
 
-    others = Machines(context)
-    await_identity(others)
+
+def stored_members(cluster):
+    return [file.read_text() if file.exists() else "" for file in members_files(cluster)]
+
+
+def await_identity(cluster):
+    until(lambda: all(text.startswith("cluster:") for text in stored_members(cluster)), SECONDS, "an id")
+
+
+def use_and_kill(others):
     others.registry.ctl("topic", "create", "theirs")
     for machine in others.all:  # Their terms get ahead of ours.
         others.lead_with(machine)
     for machine in others.all:
         machine.kill()
-    cluster = Machines(context, with_users(context))
-    await_identity(cluster)
+
+
+def check_strangers_are_refused(context, cluster, others):
     cluster.registry.ctl("send", "t", "ours")
     lost = cluster.all.pop(0)
     lost.kill()
@@ -361,9 +369,14 @@ def _(context):
         data = others.all[0].servers[role].data
         with_data.launch(context, [with_data, *cluster.all], with_users(context), roles=(role,), data=data)
     without_secret.launch(context, [*cluster.all, without_secret], with_users(context, "another"))
+
+    def is_refused(role):
+        is_member = any(f'"{with_data.addresses["offset"]}"' in text for text in stored_members(cluster))
+        check(not is_member, "our offset service has taken the other cluster's replica for a member")
+        return any("message_of_another_log" in machine.servers[role].text() for machine in cluster.all)
+
     for role in LOGS:
-        ours = [machine.servers[role] for machine in cluster.all]
-        until(lambda ours=ours: any("message_of_another_log" in one.text() for one in ours), SECONDS, "the refusal")
+        until(lambda role=role: is_refused(role), SECONDS, "the refusal")
 
     for stranger in (with_data, without_secret):
         cluster.registry.ctl("--timeout", "5s", "node", "replace", lost.host, stranger.host, status=NOT_FOUND)
@@ -371,6 +384,27 @@ def _(context):
         same(sorted(cluster.members(log)), [1, 2, 3], f"the members of {log}")
     check("theirs" not in cluster.registry.ctl("topic", "list"), "our topics")
     same([one["body"] for one in cluster.registry.receive("t", "g", 1)], ["ours"], "our message")
+
+
+@case("servers of another cluster, with their data or without our secret, are refused and harm nothing")
+def _(context):
+    others = Machines(context)
+    await_identity(others)
+    use_and_kill(others)
+    cluster = Machines(context, with_users(context))
+    await_identity(cluster)
+    check_strangers_are_refused(context, cluster, others)
+
+
+@case("servers of another cluster that has not stored its identity yet are refused too, and harm nothing")
+@known_limit("A new cluster is mixed up with another", "^our offset service has taken the other cluster's replica")
+def _(context):
+    others = Machines(context)
+    use_and_kill(others)
+    # It is chance whether they have agreed on an identity by now. Without these files, they start as if they had not.
+    for file in members_files(others):
+        file.unlink(missing_ok=True)
+    check_strangers_are_refused(context, Machines(context, with_users(context)), others)
 
 
 @case("a registry that no list names gets the brokers; one that they do not find is unhealthy, and the status says why")
