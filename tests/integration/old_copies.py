@@ -5,6 +5,7 @@ import signal
 
 from changing_members import LOGS, NOT_FOUND, SECONDS, USAGE, Machine, Machines, Traffic, with_users
 from harness import case, check, same, until
+from known_limits import known_limit
 
 
 def copy_data(context, machine):
@@ -39,8 +40,20 @@ def addresses(cluster):
     return {log: {number: address for number, (_, address) in cluster.members(log).items()} for log in LOGS.values()}
 
 
-@case("an old copy of a member is not called beside its original, stops in its place, and harms nothing")
-def _(context):
+def check_is_no_successor(cluster, copy):
+    for old in cluster.all[:2]:
+        done = cluster.registry.run_ctl("--timeout", "5s", "node", "replace", old.host, copy.host)
+        check(done.returncode in (USAGE, NOT_FOUND) and "nothing was changed" in done.stderr, done)
+
+
+def check_doubled_id_is_named(cluster, copy):
+    for old in cluster.all[:2]:
+        refusal = cluster.registry.ctl("node", "replace", old.host, copy.host, status=USAGE)
+        check("has the same id" in refusal, refusal)
+
+
+def check_copy_beside_original(context, check_refusal):
+    """`check_refusal` tries the copy as a successor, first while its original leads and then while that follows."""
     cluster = Machines(context, with_users(context))
     original = cluster.all[0]
     copies = copy_data(context, original)
@@ -59,14 +72,12 @@ def _(context):
         same(addresses(cluster), before, "where the members are")
         for server in copy.servers.values():
             same(server.metric("fulmar_replication_received_messages_total"), 0, f"messages to the {server.role}")
+        check_refusal(cluster, copy)
 
         cluster.lead_with(cluster.all[-1])
         cluster.registry.ctl("topic", "create", "later")
         traffic.await_more()
-        for old in cluster.all[:2]:
-            # The status lists the copy only at times, so the command finds either no successor or a doubled id.
-            done = cluster.registry.run_ctl("--timeout", "5s", "node", "replace", old.host, copy.host)
-            check(done.returncode in (USAGE, NOT_FOUND) and "nothing was changed" in done.stderr, done)
+        check_refusal(cluster, copy)
         same([sorted(members) for members in addresses(cluster).values()], [[1, 2, 3]] * 2, "the members")
 
         for role in LOGS:
@@ -76,6 +87,21 @@ def _(context):
             until(lambda server=server: "older copy" in server.text(), SECONDS, f"the {server.role} stops")
         traffic.await_more()
     check("since" in cluster.registry.ctl("topic", "list"), "the topic that the copy lacks")
+
+
+@case("an old copy of a member is not called beside its original, stops in its place, and harms nothing")
+def _(context):
+    check_copy_beside_original(context, check_is_no_successor)
+
+
+# While the original leads, the registries refuse the copy, so the status never lists it.
+@case("an old copy of a member is refused as a successor because it has the same id")
+@known_limit(
+    "The status lists a copy of a replica only at times",
+    r"(?s)node replace .*: exit 3, wanted 2: .*(no process of this cluster answers|has no successor) at 127\.0\.0\.8",
+)
+def _(context):
+    check_copy_beside_original(context, check_doubled_id_is_named)
 
 
 @case("an old copy of a member that has been replaced is not taken in again, and harms nothing")
