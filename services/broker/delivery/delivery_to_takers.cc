@@ -9,6 +9,23 @@
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::broker {
+namespace {
+
+// Those for whom a message waits that `receive` does not take. Guests keep no member from skipping it, but they skip
+// nothing that another guest asks for, and they are offered whatever stays.
+std::vector<Takers::Taker*> WhoElseWants(Takers& takers, const WaitingReceive& receive, const Takers::Message& message,
+                                         int64_t now_ms) {
+  if (takers.alike()) return {};
+  std::vector<Takers::Taker*> others = takers.Others(receive.taker, message, now_ms);
+  const bool is_from_guest = receive.command.client.guest != ClientRef::Guest::kNo;
+  if (!is_from_guest && std::ranges::all_of(others, &Takers::Taker::is_guest)) return {};
+  // Nothing would take the message off the list of the unheard taker. It is offered again when the guest leaves.
+  if (std::ranges::any_of(others, &Takers::Taker::is_guest))
+    std::erase_if(others, [](const Takers::Taker* other) { return other->unheard; });
+  return others;
+}
+
+}  // namespace
 
 void Delivery::TakeLeft(Subscription& subscription, WaitingReceive& receive, int64_t& room, uint64_t& bytes,
                         int32_t& budget) {
@@ -42,8 +59,7 @@ Delivery::Taken Delivery::Decline(SubscribedQueue& queue, int64_t offset, const 
     if (queue.progress.IsNext(offset)) FailForSize(queue, offset, receive, message.bytes);
     return Taken::kLeft;
   }
-  std::vector<Takers::Taker*> others;
-  if (!subscription.takers.alike()) others = subscription.takers.Others(receive.taker, message, now_ms);
+  const std::vector<Takers::Taker*> others = WhoElseWants(subscription.takers, receive, message, now_ms);
   const Takers::Taker* const own = subscription.takers.Find(receive.taker);
   if (own == nullptr && receive.command.client.guest != ClientRef::Guest::kNo) return Taken::kQueueWaits;  // it is late
   const bool too_large = own != nullptr && !own->TakesSize(message.bytes);
@@ -67,10 +83,13 @@ Delivery::Taken Delivery::Decline(SubscribedQueue& queue, int64_t offset, const 
     queue.progress.PassOver(offset);
     return Taken::kLeft;
   }
-  // Of an ordered group each costs some hundred bytes. Should they become too many, the group waits until all members
-  // must have asked.
-  if (expected_only && queue.progress.Find(offset) == nullptr &&
-      std::ssize(others.front()->left) >= context_.options.max_in_flight_per_group) {
+  // Otherwise each costs some hundred bytes. Should they become too many, the queue waits until all members must have
+  // asked, or until the guest has caught up or left.
+  const auto has_too_many = [this](const Takers::Taker* other) {
+    return std::ssize(other->left) >= context_.options.max_in_flight_per_group;
+  };
+  if (std::ranges::none_of(others, &Takers::Taker::IsOfGroup) && queue.progress.Find(offset) == nullptr &&
+      std::ranges::any_of(others, has_too_many)) {
     return Taken::kQueueWaits;
   }
   const uint32_t hold = queue.progress.Hold(offset);

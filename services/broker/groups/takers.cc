@@ -157,7 +157,7 @@ std::vector<Takers::Taker*> Takers::Others(uint64_t id, const Message& message, 
       own != nullptr && MustSkipNothing(*own, now_ms) && std::ranges::any_of(takers_, &Taker::unheard);
   std::vector<Taker*> others;
   for (Taker& taker : takers_) {
-    const bool counts = is_alone ? taker.unheard : taker.id != id && !taker.is_guest;
+    const bool counts = taker.id != id && !(is_alone && taker.IsOfGroup());
     if (counts && taker.MayTake(message)) others.push_back(&taker);
   }
   return others;

@@ -25,8 +25,8 @@ namespace fulmar::broker {
 // A *taker* stands for all members that ask for the same. It counts until it is removed, which GroupFilters does once
 // other members have run for some time without it. Progress says which takers there are if there are several, so a new
 // leader knows them. For a short time, one *unheard* taker stands for all members that the leader may not know of.
-// A *guest's* taker has no member, and no message is kept for it. Pure data. Times are milliseconds of the steady
-// clock.
+// A *guest's* taker has no member, and lasts only as long as its receives wait. Pure data. Times are milliseconds of
+// the steady clock.
 class Takers {
  public:
   // How a message looks to those who may take it.
@@ -112,7 +112,7 @@ class Takers {
   // What the members here ask for.
   std::vector<index::MemberWish> WishesHere() const;
 
-  // The others for which a message has to wait that the taker `id` does not take.
+  // The others that may want a message that the taker `id` does not take. Guests are among them.
   std::vector<Taker*> Others(uint64_t id, const Message& message, int64_t now_ms);
   // For a member that reads by offset, and can only stop in front of a message that is for others. `own`: its filter;
   // null if that is one of the known ones, but nobody knows which.
