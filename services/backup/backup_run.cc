@@ -1,6 +1,7 @@
 #include "services/backup/backup_run.h"
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -40,6 +41,15 @@ bool IsOnlyBehind(const SourceLog& source, const LeaderEnd& leader) {
   if (source.end().term != leader.term) return false;
   const auto matched = leader.matched.find(source.replica());
   return matched != leader.matched.end() && matched->second >= source.facts().committed;
+}
+
+// Whether a restore or a recovery lies between the two.
+bool AreOfTwoHistories(Term one, Term other) {
+  return log::HasJumpedPast(one, other) || log::HasJumpedPast(other, one);
+}
+
+bool IsSamePlace(const PlaceMarks& one, const PlaceMarks& other) {
+  return std::ranges::any_of(one, [&other](const std::string& mark) { return other.contains(mark); });
 }
 
 // After the last entry of a copy that may have been acknowledged, as far as anybody could tell. Nothing: unknown.
@@ -169,18 +179,51 @@ class LogRun {
     return std::nullopt;
   }
 
-  // Whether a restore or recovery lies between the two. A drill makes the same log as a real restore, and the original
-  // may still be running, so only the operator can say which of them the target belongs to.
-  absl::StatusOr<bool> TakesOver(const SourceLog& source, const Landmarks& last) const {
-    const Term own = source.end().term, other = last.cursors.back().term;
-    if (last.shard != source.shard() || (!log::HasJumpedPast(own, other) && !log::HasJumpedPast(other, own)))
-      return false;
+  // Whether this folder stands where the log of the last copy stood: the target's backups came from here, or it held a
+  // replica of that history here until it was recovered.
+  absl::StatusOr<bool> IsInPlace(const Landmarks& last) const {
+    const auto is_here = [this](const auto& replica) { return IsSamePlace(replica.second, log_.place); };
+    if (previous_ != nullptr && std::ranges::any_of(previous_->places, is_here)) return true;
+    FULMAR_ASSIGN_OR_RETURN(const HomeNote home, ReadHomeNote(env_.files, log_.dir));
+    const auto is_of_last = [&last](Term term) { return !AreOfTwoHistories(term, last.cursors.back().term); };
+    return IsSamePlace(home.place, log_.place) && std::ranges::any_of(home.recovered_from, is_of_last);
+  }
+
+  // A drill makes the same log as a real restore, but its original may still be running. So a log of another history
+  // goes on by itself only in the place of its original, and only if it has what the last copy has. Returns whether the
+  // operator has given it the target instead.
+  absl::StatusOr<bool> TakesOver(SourceLog& source, const Landmarks& last) const {
+    if (last.shard != source.shard() || !AreOfTwoHistories(source.end().term, last.cursors.back().term)) return false;
     if (options_.take_over == previous_number_) return true;
+    FULMAR_ASSIGN_OR_RETURN(const bool in_place, IsInPlace(last));
+    if (in_place) {
+      FULMAR_ASSIGN_OR_RETURN(const std::optional<LogPosition> shared, FindSharedEnd(source, last));
+      if (shared) return false;
+    }
+    constexpr char kLacksEntries[] =
+        "', with entries that this log lacks, for example because it was restored from an older generation. Nothing "
+        "was published. To keep them, name another folder. To give them up";
+    constexpr char kIsElsewhere[] =
+        "': one of the two logs was restored or recovered, and the last backups are not known to come from this "
+        "machine and data folder. Nothing was published. If this is a copy, such as a drill, name another folder. If "
+        "it replaces the other one for good";
     return absl::FailedPreconditionError(absl::StrCat(
-        env_.target.NameOf(""), " holds another history of '", last.shard,
-        "': one of the two logs was restored or recovered. Nothing was published. If this is a copy, such as a drill, "
-        "name another folder. If it replaces the other one for good, run the command once with --take-over ",
-        previous_number_, "; new generations then push out the old ones"));
+        env_.target.NameOf(""), " holds another history of '", last.shard, in_place ? kLacksEntries : kIsElsewhere,
+        ", run the command once with --take-over ", previous_number_, "; new generations then push out the old ones"));
+  }
+
+  // Each replica has one place, so a machine that it has left can serve for a drill.
+  std::map<uint64_t, PlaceMarks> Places(const SourceLog& source) const {
+    std::map<uint64_t, PlaceMarks> places;
+    if (previous_ != nullptr && !takes_over_) places = previous_->places;
+    if (const std::optional<log::RaftState>& state = source.facts().state) {
+      // Until a new history has its first entry, TakesOver() lets a drill pass. That must not make it the owner.
+      const bool has_owner = previous_ != nullptr || !log_.plain_copy.empty();
+      if (has_owner && log::HasJumpedPast(state->term, source.end().term)) return places;
+      std::erase_if(places, [&](const auto& replica) { return std::ranges::count(state->voters, replica.first) == 0; });
+    }
+    places[source.replica()] = log_.place;
+    return places;
   }
 
   absl::StatusOr<std::vector<Piece>> SharedPieces(SourceLog& source) {
@@ -247,6 +290,7 @@ class LogRun {
     }
     copy.shard = source.shard();
     copy.first = source.first();
+    copy.places = Places(source);
     FULMAR_ASSIGN_OR_RETURN(copy.pieces, maker_.Make(source, std::move(shared)));
     return absl::OkStatus();
   }

@@ -34,13 +34,14 @@ struct LogToCopy {
   PieceMaker::Progress progress = [](int64_t, int64_t) {};
   std::string drained_shards = {};  // as LogCopy::drained_shards
   std::string missing = {};         // what the caller knows its copy to lack
+  PlaceMarks place = {};            // of its data folder
 };
 
 struct RunOptions {
   int64_t keep = 7;      // generations
   bool partial = false;  // publish although the source lacks a part, or is behind its leader
-  // The target's newest generation, if a log that was restored or recovered since may go on from it. A number that is
-  // left in a job does not let the next copy in.
+  // The target's newest generation, if a log of another history may go on from it although it is at another place or
+  // lacks entries. A number that is left in a job does not let the next copy in.
   std::optional<int64_t> take_over = std::nullopt;
   absl::Duration lock_wait = absl::Minutes(5);
   absl::Duration leader_wait = absl::Seconds(10);  // for a leader, and again for the source to catch up with it

@@ -52,6 +52,7 @@ nlohmann::json CopyToJson(const LogCopy& copy) {
                         {"pieces", std::move(pieces)}};
   if (copy.committed) out["committed"] = CursorToJson(*copy.committed);
   if (!copy.drained_shards.empty()) out["drained_shards"] = copy.drained_shards;
+  for (const auto& [replica, marks] : copy.places) out["places"][absl::StrCat(replica)] = marks;
   return out;
 }
 
@@ -63,6 +64,9 @@ absl::StatusOr<LogCopy> CopyFromJson(const nlohmann::json& in) {
                .unchecked = MemberOf(in, "unchecked") == true,
                .drained_shards = TextOf(in, "drained_shards")};
   if (MemberOf(in, "committed").is_object()) copy.committed = CursorFromJson(MemberOf(in, "committed"));
+  for (const auto& place : MemberOf(in, "places").items()) {
+    if (uint64_t replica = 0; absl::SimpleAtoi(place.key(), &replica)) copy.places[replica] = TextsIn(place.value());
+  }
   for (const nlohmann::json& piece : MemberOf(in, "pieces")) {
     const std::optional<PieceName> name = PieceName::Parse(TextOf(piece, "file"));
     const log::LogCursor end = CursorFromJson(piece);

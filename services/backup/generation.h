@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,6 +38,9 @@ struct Piece {
   log::LogCursor end;
 };
 
+// Short texts that say where a data folder is. Two folders are at the same place if they have a mark in common.
+using PlaceMarks = std::set<std::string>;
+
 // One log of a generation.
 struct LogCopy {
   std::string shard;
@@ -48,6 +52,8 @@ struct LogCopy {
   // Only if `unchecked`: after the last entry that is known to be committed. Earlier versions have not noted it.
   std::optional<log::LogCursor> committed = {};
   std::string drained_shards = {};  // of a broker: its file of that name
+  // By replica: where the data folders are that back up into this target. Earlier versions have not noted it.
+  std::map<uint64_t, PlaceMarks> places = {};
 
   uint64_t Bytes() const;
 };

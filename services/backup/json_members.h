@@ -2,6 +2,7 @@
 #define FULMAR_BACKUP_JSON_MEMBERS_H_
 
 #include <cstdint>
+#include <set>
 #include <string>
 
 #include "nlohmann/json.hpp"
@@ -32,6 +33,14 @@ inline int64_t NumberOf(const nlohmann::json& object, const char* key) {
 inline std::string TextOf(const nlohmann::json& object, const char* key) {
   const nlohmann::json& member = MemberOf(object, key);
   return member.is_string() ? member.get<std::string>() : "";
+}
+
+inline std::set<std::string> TextsIn(const nlohmann::json& array) {
+  std::set<std::string> texts;
+  for (const nlohmann::json& element : array) {
+    if (element.is_string()) texts.insert(element.get<std::string>());
+  }
+  return texts;
 }
 
 }  // namespace fulmar::backup

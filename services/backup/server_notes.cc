@@ -1,5 +1,7 @@
 #include "services/backup/server_notes.h"
 
+#include <algorithm>
+
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
@@ -14,6 +16,13 @@ std::string Beside(const std::string& log_dir, const char* name) {
 }
 
 std::string ReplicasNotePath(const std::string& log_dir) { return Beside(log_dir, "replicas.json"); }
+std::string HomeNotePath(const std::string& log_dir) { return Beside(log_dir, "home.json"); }
+
+absl::Status WriteHomeNote(common::Files& files, const std::string& log_dir, const HomeNote& note) {
+  nlohmann::json json = {{"place", note.place}};
+  for (const Term term : note.recovered_from) json["recovered_from"].push_back(term.value);
+  return common::ReplaceFile(files, HomeNotePath(log_dir), JsonText(json) + "\n");
+}
 
 }  // namespace
 
@@ -29,15 +38,37 @@ absl::Status WriteReplicasNote(common::Files& files, const std::string& log_dir,
 absl::StatusOr<ReplicasNote> ReadReplicasNote(common::Files& files, const std::string& log_dir) {
   FULMAR_ASSIGN_OR_RETURN(const std::string text, common::ReadWholeFile(files, ReplicasNotePath(log_dir)));
   const nlohmann::json json = ParseJson(text);
-  ReplicasNote note{.tls_certificate = TextOf(json, "tls_certificate"),
+  ReplicasNote note{.endpoints = TextsIn(MemberOf(json, "endpoints")),
+                    .tls_certificate = TextOf(json, "tls_certificate"),
                     .tls_key = TextOf(json, "tls_key"),
                     .tls_authority = TextOf(json, "tls_authority"),
                     .acl = TextOf(json, "acl")};
-  for (const nlohmann::json& endpoint : MemberOf(json, "endpoints")) {
-    if (endpoint.is_string()) note.endpoints.insert(endpoint.get<std::string>());
-  }
   if (note.endpoints.empty())
     return absl::DataLossError(ReplicasNotePath(log_dir) + " is damaged; the server writes it again at its start");
+  return note;
+}
+
+absl::Status NoteHome(common::Files& files, const std::string& log_dir, const PlaceMarks& place) {
+  FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(HomeNotePath(log_dir)));
+  return exists ? absl::OkStatus() : WriteHomeNote(files, log_dir, {.place = place, .recovered_from = {}});
+}
+
+absl::Status NoteRecovery(common::Files& files, const std::string& log_dir, Term last) {
+  FULMAR_ASSIGN_OR_RETURN(HomeNote note, ReadHomeNote(files, log_dir));
+  if (note.place.empty() || std::ranges::count(note.recovered_from, last) > 0) return absl::OkStatus();
+  note.recovered_from.push_back(last);
+  return WriteHomeNote(files, log_dir, note);
+}
+
+absl::StatusOr<HomeNote> ReadHomeNote(common::Files& files, const std::string& log_dir) {
+  const absl::StatusOr<std::string> text = common::ReadWholeFile(files, HomeNotePath(log_dir));
+  if (absl::IsNotFound(text.status())) return HomeNote();
+  FULMAR_RETURN_IF_ERROR(text.status());
+  const nlohmann::json json = ParseJson(*text);
+  HomeNote note{.place = TextsIn(MemberOf(json, "place")), .recovered_from = {}};
+  for (const nlohmann::json& term : MemberOf(json, "recovered_from")) {
+    if (term.is_number_integer()) note.recovered_from.push_back({term.get<int64_t>()});
+  }
   return note;
 }
 

@@ -4,9 +4,12 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/backup/generation.h"
+#include "services/common/base/ids.h"
 #include "services/common/files/files.h"
 
 namespace fulmar::backup {
@@ -25,6 +28,17 @@ struct ReplicasNote {
 absl::Status WriteReplicasNote(common::Files& files, const std::string& log_dir, const ReplicasNote& note);
 // Errors: NotFound (only earlier versions have used this folder).
 absl::StatusOr<ReplicasNote> ReadReplicasNote(common::Files& files, const std::string& log_dir);
+
+// Where a server has first used the folder of a log. A copy of the folder has the same note, but is at another place.
+struct HomeNote {
+  PlaceMarks place;
+  std::vector<Term> recovered_from;  // the log's last term before each `fulmar recover`
+};
+// Leaves a note that is there as it is.
+absl::Status NoteHome(common::Files& files, const std::string& log_dir, const PlaceMarks& place);
+absl::Status NoteRecovery(common::Files& files, const std::string& log_dir, Term last);
+// The note is empty if the file is missing or damaged.
+absl::StatusOr<HomeNote> ReadHomeNote(common::Files& files, const std::string& log_dir);
 
 // The file that names the logs which belong together in a data folder or a plain copy, one in each line.
 std::string PartsPath(const std::string& folder);

@@ -378,6 +378,9 @@ def a_schedule_backs_up_every_log_beside_its_server(_):
         (container,) = pod["containers"]
         assert container["args"] == ["backup", "--data=/data", f"--to=s3://b/messages/{part}", "--keep=7"]
         assert pod["volumes"][0]["persistentVolumeClaim"] == {"claimName": f"data-{server}"}
+        env = {one["name"]: one for one in container["env"]}
+        assert env["FULMAR_KUBERNETES_SERVER"]["value"].endswith(f"/{RELEASE}-fulmar-{part}")
+        assert env["FULMAR_KUBERNETES_CLUSTER"]["valueFrom"]["configMapKeyRef"]["name"] == "kube-root-ca.crt"
         (beside,) = pod["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
         assert list(beside["labelSelector"]["matchLabels"].values()) == [server]
         mounts = pod_of(objects, f"-{part}")["containers"][0]["volumeMounts"]

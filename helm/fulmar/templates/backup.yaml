@@ -66,10 +66,15 @@ spec:
         {{- range $backup.extraArgs }}
         - {{ quote . }}
         {{- end }}
-      {{- /* Those of the server too: a log in object storage needs its credentials. */}}
-      {{- with concat (default list $server.extraEnv) (default list $backup.extraEnv) }}
-      env: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      env:
+        # These two tell a restored server from a drill, because a pod has no lasting machine.
+        - {name: FULMAR_KUBERNETES_SERVER, value: {{ printf "%s/%s" (include "fulmar.namespace" $root) .name | quote }}}
+        - name: FULMAR_KUBERNETES_CLUSTER
+          valueFrom: {configMapKeyRef: {name: kube-root-ca.crt, key: ca.crt, optional: true}}
+        {{- /* Those of the server too: a log in object storage needs its credentials. */}}
+        {{- with concat (default list $server.extraEnv) (default list $backup.extraEnv) }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with concat (default list $server.envFrom) (default list $backup.envFrom) }}
       envFrom: {{- toYaml . | nindent 8 }}
       {{- end }}

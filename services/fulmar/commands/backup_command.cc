@@ -18,6 +18,7 @@
 #include "services/fulmar/commands/interruption.h"
 #include "services/fulmar/commands/leader_question.h"
 #include "services/fulmar/commands/restore_command.h"
+#include "services/fulmar/process/place_marks.h"
 #include "services/log/format/segment_names.h"
 
 namespace fulmar {
@@ -87,7 +88,7 @@ absl::StatusOr<std::string> FindLostLog(common::Files& files, const BackupArgume
 }
 
 absl::StatusOr<backup::LogToCopy> LogToCopyOf(BackupPlace& place, const DataPart& part, const std::string& data) {
-  backup::LogToCopy log{.name = part.folder, .dir = DataDirs(data).*part.log, .progress = ProgressOf(part)};
+  backup::LogToCopy log{.name = part.folder, .dir = DataDirs(data).*part.log, .progress = ProgressOf(part), .place = PlaceOf(data)};
   FULMAR_RETURN_IF_ERROR(CheckRestoreHasEnded(log.dir));
   if (part.log == &DataDirs::broker_log) {
     FULMAR_ASSIGN_OR_RETURN(log.drained_shards, ReadDrainedShards(place.local, data));

@@ -2,12 +2,14 @@
 
 #include <algorithm>
 #include <iostream>
+#include <map>
 #include <memory>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "services/backup/server_notes.h"
 #include "services/common/base/status.h"
 #include "services/common/files/posix_files.h"
 #include "services/fulmar/commands/backup_place.h"
@@ -107,11 +109,11 @@ absl::Status RecoverIfConfirmed(tier::TieredFiles& files, const ProcessOptions& 
   if (confirmation != ConfirmationFor(replica))
     return absl::FailedPreconditionError(Warning(replica, VerifyClosedSegments(files, dir)));
 
+  FULMAR_RETURN_IF_ERROR(backup::NoteRecovery(files, dir, replica.term));
   FULMAR_RETURN_IF_ERROR(log::GoOnAlone(files, dir, absl::Now()));
   std::cout
       << "replica " << replica.id << " of '" << replica.shard_name
-      << "' is the only one now. Start it as before; then start the others with empty data folders: it fills them\n"
-      << "Its next backup into the same target needs --take-over\n";
+      << "' is the only one now. Start it as before; then start the others with empty data folders: it fills them\n";
   return absl::OkStatus();
 }
 
@@ -132,7 +134,7 @@ absl::Status CheckMajorityIsLost(const log::LeftReplica& replica, const std::vec
 absl::Status RecoverSurvivor(tier::TieredFiles& files, const ProcessOptions& options,
                              const RecoverArguments& arguments) {
   const std::vector<uint64_t>& survivors = arguments.survivors;
-  std::vector<std::string> dirs;
+  std::map<std::string, Term> last_terms;  // by the folder of the log
   for (const DataPart& part : PartsOfRole(arguments.role)) {
     const std::string dir = DataDirs(options.server.data).*part.log;
     FULMAR_ASSIGN_OR_RETURN(const log::LeftReplica replica, log::FindLeftReplica(files, dir));
@@ -144,15 +146,16 @@ absl::Status RecoverSurvivor(tier::TieredFiles& files, const ProcessOptions& opt
     FULMAR_RETURN_IF_ERROR(Annotate(VerifyClosedSegments(files, dir),
                                     "this copy cannot fill other replicas. Use the other survivors or a backup; if "
                                     "there is none, leave out --survivors"));
-    dirs.push_back(dir);
+    last_terms[dir] = replica.term;
   }
-  for (const std::string& dir : dirs)
+  for (const auto& [dir, term] : last_terms) {
+    FULMAR_RETURN_IF_ERROR(backup::NoteRecovery(files, dir, term));
     FULMAR_RETURN_IF_ERROR(survivors.size() == 1 ? log::GoOnAlone(files, dir, absl::Now())
                                                  : log::GoOnTogether(files, dir, survivors));
+  }
   std::cout << "The voters are now: " << absl::StrJoin(survivors, ", ")
             << ". What only the other replicas had is lost.\n"
-            << "Run the same command on every other machine, and then start them all.\n"
-            << "The next backup into the same target needs --take-over.\n";
+            << "Run the same command on every other machine, and then start them all.\n";
   return absl::OkStatus();
 }
 

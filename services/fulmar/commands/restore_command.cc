@@ -148,7 +148,8 @@ void SayWhatFollows(const std::vector<DataPart>& parts, const RestoreArguments& 
                "they give it their newer settings back.\n";
   if (std::ranges::any_of(parts, IsShard) && !arguments.apply_retention)
     std::cerr << "The retention removes nothing until you run `fulmarctl cluster resume-retention`.\n";
-  std::cerr << "The first backup into the same target needs --take-over.\n";
+  std::cerr << "Backups go on in the same target. Only a copy, or a log that lacks entries of the newest generation, "
+               "needs --take-over for that.\n";
 }
 
 absl::Status RestoreLogs(BackupPlace& place, const std::vector<LogSource>& sources, const RestoreArguments& arguments) {

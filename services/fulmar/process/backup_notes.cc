@@ -5,6 +5,7 @@
 
 #include "services/backup/server_notes.h"
 #include "services/common/monitoring/log.h"
+#include "services/fulmar/process/place_marks.h"
 #include "services/fulmar/process/process.h"
 
 namespace fulmar {
@@ -76,8 +77,14 @@ void NoteParts(common::Files& files, Role role, const std::string& data) {
 }
 
 void KeepBackupNotes(Process& process, ReplicaLink& link) {
-  const DataDirs dirs(process.options().server.data);
-  RenewBackupNotes(process, link, link.service() == Role::kBroker ? dirs.broker_log : dirs.offset_log, {});
+  const std::string& data = process.options().server.data;
+  const DataDirs dirs(data);
+  const std::string& log_dir = link.service() == Role::kBroker ? dirs.broker_log : dirs.offset_log;
+  if (const absl::Status noted = backup::NoteHome(process.machine().files, log_dir, PlaceOf(data)); !noted.ok()) {
+    FULMAR_LOG(kWarn, "home_not_noted",
+               {{"error", noted}, {"effect", "after a recovery, a backup may take this folder for a copy"}});
+  }
+  RenewBackupNotes(process, link, log_dir, {});
 }
 
 }  // namespace fulmar

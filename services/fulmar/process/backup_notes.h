@@ -23,7 +23,7 @@ void ShowLastBackups(Machine& machine, Role role, const DataDirs& dirs, std::vec
 void NoteParts(common::Files& files, Role role, const std::string& data);
 
 // Writes down how to call the replicas, and tells `link` whether its log was backed up, now and whenever either
-// changes. Borrows `link` until the process has shut down.
+// changes. At the first start, it also notes where the folder is. Borrows `link` until the process has shut down.
 void KeepBackupNotes(Process& process, ReplicaLink& link);
 
 }  // namespace fulmar
