@@ -24,6 +24,7 @@ import main_job  # noqa: E402
 import faults  # noqa: E402
 import server  # noqa: E402
 import group_scenarios, client_scenarios, failover_scenarios, order_scenarios, lossy_scenarios, broadcast_scenarios, consuming_scenarios, held_scenarios, transaction_scenarios, scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
+from admission import Admission  # noqa: E402
 from context import AgentPool, Context  # noqa: E402
 from report import LOGS, ROOT, Case, Skip, command_line, logs_of_run  # noqa: E402
 from scenario import SCENARIOS, Scenario  # noqa: E402
@@ -183,9 +184,15 @@ class Run:
         except Exception as error:
             self.start_error = str(error).partition("\n")[0]
         parallel = self.options.parallel or (PARALLEL_WITH_REPLICAS if self.mode.startswith("replicas") else PARALLEL)
+        admission = Admission()
+
+        def call(item):
+            with admission.turn():
+                return pytest.CallInfo.from_call(item.runtest, "call")
+
         for alone in (False, True):
             with concurrent.futures.ThreadPoolExecutor(1 if alone else parallel) as pool:
-                jobs = {pool.submit(pytest.CallInfo.from_call, item.runtest, "call"): item for item, (_, s) in units.items() if s.alone == alone}
+                jobs = {pool.submit(call, item): item for item, (_, s) in units.items() if s.alone == alone}
                 for job in concurrent.futures.as_completed(jobs):
                     item = jobs[job]
                     item.ihook.pytest_runtest_logreport(report=pytest.TestReport.from_item_and_call(item, job.result()))
