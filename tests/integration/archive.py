@@ -35,6 +35,10 @@ class Database:
         if os.geteuid() == 0:
             context.dir.chmod(0o755)
             shutil.chown(self.folder, "nobody")
+        self.copies = context.dir / "programs"
+        if not self._may_run(self.bin / "postgres"):
+            folders = subprocess.check_output(self._command("pg_config", "--pkglibdir", "--sharedir"), text=True)
+            self.bin = self._copy(self.bin, *folders.splitlines())
         self._run(
             "initdb",
             "-D",
@@ -45,6 +49,29 @@ class Database:
             "--encoding=UTF8",
             "--locale=C",
             "--no-sync",
+        )
+
+    def _may_run(self, program):
+        """Whether the database's user can. They cannot if it was installed into a checkout that is closed to them."""
+        try:
+            subprocess.run([program, "--version"], check=False, timeout=60, **self._options())
+        except PermissionError:
+            return False
+        return True
+
+    def _copy(self, first, *others):
+        """Returns the copy of `first`. All keep their places relative to each other, by which PostgreSQL finds them."""
+        self.copies.mkdir(exist_ok=True)
+        paths = [pathlib.Path(one).resolve() for one in (first, *others)]
+        subprocess.run(["cp", "-R", "--parents", *paths, self.copies], check=True)
+        subprocess.run(["chmod", "-R", "a+rX", self.copies], check=True)
+        return self.copies / paths[0].relative_to("/")
+
+    def start_beside(self, program, settings):
+        """Starts a program that refuses to run as root, too, with its file of settings. Returns the process."""
+        settings.chmod(0o644)
+        return subprocess.Popen(
+            [program if self._may_run(program) else self._copy(program), settings], **self._options()
         )
 
     def _command(self, program, *arguments):

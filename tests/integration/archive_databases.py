@@ -67,7 +67,7 @@ def pgbouncer(context, database):
         f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = any\n"
         "pool_mode = transaction\nserver_round_robin = 1\nmin_pool_size = 3\n",
     )
-    with ended(subprocess.Popen([program, settings], **database._options())):
+    with ended(database.start_beside(program, settings)):
         yield database.uri.replace(database.port, port)
 
 
