@@ -251,6 +251,9 @@ void OffsetCore::Renew(ShardLog shard, Term term, index::StoreMark seen, index::
     if (absl::IsFailedPrecondition(status)) return std::move(done)(std::move(status));
     // Whoever leads has all that earlier leaders answered for, unless it was started with other data.
     if (seen.leadership != 0 && seen.leadership != leadership_ && seen.position > leads_from_.value) {
+      // The recovery lasts at least until this shard has reported. Otherwise, what it gives back would count as another
+      // loss.
+      recovery_.OnShardsNamed({shard.name});
       recovery_.OnOwnLoss();
       status.Update(absl::AbortedError("the offset service has older data than before, and the shard claims again"));
     }

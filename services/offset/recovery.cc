@@ -54,8 +54,8 @@ void Recovery::OnCall(const index::ShardLog& shard, Term term) {
 void Recovery::OnShardsNamed(const std::vector<std::string>& shards) {
   for (const std::string& shard : shards) {
     if (state_.ClaimOf(shard).has_value() || last_calls_.contains(shard) || record_.given_up.contains(shard)) continue;
+    Await({shard});  // This comes first, because a recovery that awaits nobody is over at once.
     OnOwnLoss();
-    Await({shard});
   }
 }
 

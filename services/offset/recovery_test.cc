@@ -126,6 +126,19 @@ TEST_F(RecoveryTest, AnEmptyServiceWaitsForAShardThatOnlyAnotherOneNames) {
   EXPECT_THAT(Renew(a_, 5, {}).value().shards, ElementsAre("a", "b"));
 }
 
+TEST_F(RecoveryTest, ALossThatIsAcceptedBeforeItsWitnessHasReportedStaysAccepted) {
+  const index::StoreMark of_lost_data{.leadership = 7, .position = 1'000'000};
+  ASSERT_TRUE(absl::IsAborted(Renew(a_, 5, of_lost_data).status()));
+  ASSERT_THAT(node_.Status().losses, ElementsAre(Key("offset")));
+  EXPECT_THAT(node_.Status().awaited_shards, ElementsAre("a"));
+
+  ASSERT_TRUE(node_.AcceptLoss("offset").ok());
+  Report(a_, 5, {"b"});
+
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+  EXPECT_THAT(node_.Status().awaited_shards, ElementsAre("b"));
+}
+
 TEST_F(RecoveryTest, AShardThatWasGivenUpIsAwaitedAgainOnlyWhenItIsBack) {
   Report(a_, 5, {"b"});
   ASSERT_TRUE(node_.AcceptLoss("b").ok());
