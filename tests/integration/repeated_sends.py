@@ -101,6 +101,20 @@ def _(context):
     same(shards.places("t"), {"a": 1, "b": 1})
 
 
+@case("repeated sends: one waits for its shard also if it is the first to find that the shard is away")
+def _(context):
+    shards = on_two_shards(context, "gateway")
+    shards.brokers["a"].stop(signal.SIGKILL)
+
+    publisher = Stream(shards.registry.endpoint, "Publish", ME)
+    publisher.send(stream_batch("once"))
+    until(lambda: "broker_unreachable" in shards.registry.text(), SECONDS, "the registry has tried the shard")
+    shards.brokers["a"].start()
+
+    same(len(publisher.finish()), 1, publisher.end)
+    same(shards.places("t"), {"a": 1, "b": 0})
+
+
 @case("repeated sends: a new topic with a window gets one shard, and commands warn of one with several", gate=True)
 def _(context):
     shards = Shards(context, "a", "b")

@@ -164,6 +164,17 @@ def _(context):
     check(time.monotonic() - began < 10, "it has waited for a leader")
 
 
+@case("streams: batches go to the other shards if the registry finds only on connecting that one is away")
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--type", "normal", "--shards", "a,b")
+    shards.brokers["b"].stop(signal.SIGKILL)
+
+    responses = store(shards.registry, *[batch("x")] * 4)
+
+    same({one[2][0] for one in responses}, {b"a"})
+
+
 @case("streams: a registry that stops waits only briefly for a settlement at a frozen shard")
 def _(context):
     shards = Shards(context, "a")

@@ -22,6 +22,8 @@ void Http2Client::Connect() {
   if (connections_.empty() || !connections_.back()->TakesCalls()) connections_.push_back(std::make_unique<Http2ClientConnection>(*this));
 }
 
+bool Http2Client::is_connecting() const { return !connections_.empty() && connections_.back()->is_attempting(); }
+
 void Http2Client::SetServer(const absl::StatusOr<std::vector<SocketAddress>>& addresses, std::shared_ptr<const TlsContext> tls) {
   if (connections_.empty() || !connections_.back()->is_locating()) return;
   if (!addresses.ok()) return connections_.back()->Close(addresses.status());

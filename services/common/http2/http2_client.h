@@ -116,6 +116,8 @@ class Http2Client {
   void Start(Http2Call& call, const Http2Fields& fields, absl::Duration timeout);
   // Opens a connection ahead of the next call, unless there is one.
   void Connect();
+  // Whether the newest connection still waits for the server's greeting. Options::on_connect hears how that ends.
+  bool is_connecting() const;
   // The answer to Options::locate. An error ends the waiting connection and its calls. Does nothing if none waits. Not in a reaction.
   void SetServer(const absl::StatusOr<std::vector<SocketAddress>>& addresses, std::shared_ptr<const TlsContext> tls);
   // Ends all calls, which hear of it at the end of the round.

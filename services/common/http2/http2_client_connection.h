@@ -27,6 +27,7 @@ class Http2ClientConnection final : public Watcher {
 
   bool TakesCalls() const { return !closed_ && nghttp2_session_check_request_allowed(session_) != 0; }
   bool is_locating() const { return locating_; }
+  bool is_attempting() const { return attempting_; }
   // To the next address of the server. `problem`: an error of the system, why the one before was none.
   void Connect(int problem);
   void Start(Http2Call& call, const Http2Fields& fields, absl::Duration timeout);

@@ -46,6 +46,13 @@ void ShardLink::ForgetFailure() {
   pause_ = absl::ZeroDuration();
 }
 
+bool ShardLink::BeginConnecting(Connected done) {
+  client_.Connect();
+  if (!is_connecting()) return false;
+  waiting_.push_back(std::move(done));
+  return true;
+}
+
 void ShardLink::LookUp() {
   if (addresses_.ok())
     look_up_timer_ = env_.loop.After(kLookUpPatience, [this] { client_.SetServer(addresses_, env_.tls()); });
@@ -62,6 +69,7 @@ void ShardLink::OnLookedUp(const Addresses& addresses) {
 
 void ShardLink::OnConnect(const absl::Status& status) {
   if (absl::IsCancelled(status)) return;  // by the destructor
+  for (Connected& done : std::exchange(waiting_, {})) std::move(done)(status);
   if (status.ok() || ++unasked_attempts_ > kMostUnaskedAttempts) return ForgetFailure();
   if (failure_.ok()) FULMAR_LOG(kWarn, "broker_unreachable", {{"address", endpoint_}, {"why", status}});
   failure_ = status;

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -57,6 +58,11 @@ class ShardLink {
   const absl::Status& CheckReachable();
   // The broker is known to be there, so the next call tries at once.
   void ForgetFailure();
+  // Opens the connection ahead of a call. Returns false if it is open already. Otherwise `done` hears when the broker
+  // has greeted or the attempt has failed, and must not use the link before it returns.
+  using Connected = absl::AnyInvocable<void(absl::Status) &&>;
+  bool BeginConnecting(Connected done);
+  bool is_connecting() const { return client_.is_connecting(); }
 
  private:
   friend class ShardCall;
@@ -76,6 +82,7 @@ class ShardLink {
   absl::Duration pause_;      // before the next attempt
   int unasked_attempts_ = 0;  // since CheckReachable()
   common::Executor::TimerId look_up_timer_ = 0, retry_timer_ = 0;
+  std::vector<Connected> waiting_;  // for the present attempt
   common::Http2Client client_;
 };
 

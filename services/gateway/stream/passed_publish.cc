@@ -56,6 +56,7 @@ class PassedPublish final : public GatewaySession {
     common::SharedBytes request;
     broker::PublishHead head;
     absl::Duration until;
+    std::optional<ShardsClient::Leader> connects_to = std::nullopt;
   };
   struct Passed {
     Leg* leg = nullptr;
@@ -110,6 +111,8 @@ class PassedPublish final : public GatewaySession {
   absl::Status TryToPass() {
     if (std::any_of(legs_.begin(), legs_.end(), [](const auto& entry) { return entry.second.end().has_value(); }))
       return absl::OkStatus();
+    if (waiting_->connects_to.has_value() && IsWorthWaitingFor(*waiting_->connects_to)) return PassIfConnected();
+    waiting_->connects_to.reset();
     const std::string_view request = waiting_->request.view();
     const std::string group(FieldAt(request, {1, 3, 17}));  // of the first message
     if (!group.empty() && !HasOneHome(*topic_, request, group)) {
@@ -133,7 +136,28 @@ class PassedPublish final : public GatewaySession {
       if (!passed_.empty()) return absl::OkStatus();
       home_ = leader->shard;
     }
-    PassTo(*leader);
+    // A batch is never sent again. So it stays here until there is a connection, and can still wait for a broker that
+    // turns out to be away, or go to another shard.
+    if (!legs_.contains(leader->shard) && leader->link->BeginConnecting(OnLoop([](const absl::Status&) {}))) {
+      waiting_->connects_to = *leader;
+    } else {
+      PassTo(*leader);
+    }
+    return absl::OkStatus();
+  }
+
+  bool IsWorthWaitingFor(const ShardsClient::Leader& leader) const {
+    const std::optional<registry::BrokerView> present = gateway_.table.LeaderOf(leader.shard);
+    return present.has_value() && present->term == leader.term && leader.link->CheckReachable().ok();
+  }
+
+  absl::Status PassIfConnected() {
+    const ShardsClient::Leader leader = *waiting_->connects_to;
+    if (!leader.link->is_connecting()) {
+      PassTo(leader);
+    } else if (gateway_.clock.Steady() >= waiting_->until) {
+      return errors::HaNotAvailable(absl::StrCat(leader.name, " cannot be reached now: there is no connection yet"));
+    }
     return absl::OkStatus();
   }
 
