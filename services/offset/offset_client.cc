@@ -320,8 +320,12 @@ void OffsetClient::AutoCreateTopic(TopicDefinition topic, index::Done<TopicDefin
   calls_->Unary<v1::EnsureTopicRequest, v1::EnsureTopicResponse>("EnsureTopic", std::move(request), TopicInto<v1::EnsureTopicResponse>(std::move(done)));
 }
 void OffsetClient::UpdateTopic(TopicDefinition topic, index::Done<TopicDefinition> done) {
+  auto tell = [hear = options_.on_topic_updated, done = std::move(done)](absl::StatusOr<TopicDefinition> updated) mutable {
+    if (updated.ok() && hear != nullptr) hear(*updated);
+    std::move(done)(std::move(updated));
+  };
   calls_->Unary<v1::UpdateTopicRequest, v1::UpdateTopicResponse>(
-      "UpdateTopic", WithTopic<v1::UpdateTopicRequest>(topic), TopicInto<v1::UpdateTopicResponse>(std::move(done)));
+      "UpdateTopic", WithTopic<v1::UpdateTopicRequest>(topic), TopicInto<v1::UpdateTopicResponse>(std::move(tell)));
 }
 void OffsetClient::ReportHolder(index::HolderReport report, index::Done<TopicDefinition> done) {
   v1::ReportHolderRequest request;

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -23,6 +24,8 @@ struct OffsetClientOptions {
   absl::Duration call_timeout = absl::Seconds(5);  // then DeadlineExceeded; the next claim gets twice as long, up to eight times
   absl::Duration min_backoff = absl::Milliseconds(100);  // before a watch that ended is opened again; doubles, without luck,
   absl::Duration max_backoff = absl::Seconds(3);         // up to this
+  // Hears the result of each successful UpdateTopic() before its caller does.
+  std::function<void(const index::TopicDefinition&)> on_topic_updated = nullptr;
 };
 
 // The offset service, whichever of its replicas leads. Errors are those of OffsetCore, with their v2 codes; Unavailable or

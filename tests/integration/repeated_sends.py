@@ -40,6 +40,10 @@ def queues_in_route(server):
     return answers[0]["messageQueues"]
 
 
+def writable_shards(server):
+    return {one["broker"]["name"] for one in queues_in_route(server) if "WRITE" in one["permission"]}
+
+
 def send_officially(server, message_id, shard):
     properties = {"messageId": message_id, "messageType": "NORMAL"}
     one = {"topic": {"name": "t"}, "systemProperties": properties, "body": base64.b64encode(b"body").decode()}
@@ -91,7 +95,7 @@ def _(context):
     store(shards.registry, stream_batch("once"), metadata=ME)
 
     shards.brokers["a"].stop(signal.SIGKILL)
-    same({one["broker"]["name"] for one in queues_in_route(shards.registry) if "WRITE" in one["permission"]}, {"a"})
+    same(writable_shards(shards.registry), {"a"})
     same(Consumer(shards.registry).take(1), ["body"], "what the other shard has")
     repeat = Stream(shards.registry.endpoint, "Publish", ME)
     repeat.send(stream_batch("once", "b"))
@@ -113,6 +117,19 @@ def _(context):
 
     same(len(publisher.finish()), 1, publisher.end)
     same(shards.places("t"), {"a": 1, "b": 0})
+
+
+@case("repeated sends: a registry follows a window that was set through it before any shard has announced that")
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t")
+    same(writable_shards(shards.registry), {"a", "b"})
+    for broker in shards.brokers.values():
+        broker.stop(signal.SIGKILL)
+
+    shards.ctl("topic", "update", "t", "--dedup-window", "10m")
+
+    same(writable_shards(shards.registry), {"a"})
 
 
 @case("repeated sends: a new topic with a window gets one shard, and commands warn of one with several", gate=True)

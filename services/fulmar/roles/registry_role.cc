@@ -114,8 +114,14 @@ absl::Status WithRegistry(Process& process, MemberServices& cards, RunService ru
   MessageCalls message_calls;
   FULMAR_RETURN_IF_ERROR(message_calls.Open(process));
   ClusterMembers members(process, cards, nullptr);
-  offset::OffsetClient stores(process.server().clients(), members.offset(), process.control());
   registry::RouteTable table(process.machine().clock);
+  // Whoever has changed a topic here may send to it before a broker has announced the change. A topic that the table
+  // lacks is looked up at its first use.
+  const auto learn = [&table](const index::TopicDefinition& topic) {
+    if (table.FindTopic(topic.name).has_value()) table.Learn(topic);
+  };
+  offset::OffsetClient stores(process.server().clients(), members.offset(), process.control(),
+                              {.on_topic_updated = learn});
   registry::RouteService routes(RouteOptionsOf(options, /*standalone=*/false), table, stores);
   table.OnDoubts([&routes] { routes.CheckDoubts(); });
   routes.RememberGroups(process.server().data_plane());
