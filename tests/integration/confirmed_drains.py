@@ -2,6 +2,7 @@
 
 import shutil
 import signal
+import subprocess
 
 from classic_producer import Producer
 from harness import MERGING, NOT_FINAL, SMALL_SEGMENTS, Server, case, check, free_address, same, until
@@ -310,6 +311,29 @@ def _(context):
     drain_says(shards, "no group has consumed its 5 messages")
     expect(shards, sent)
     drain(shards)
+
+
+@case("confirmed drains: one that has waited for the offset service does not begin if its shard has gone meanwhile")
+def _(context):
+    shards, _ = with_topic_after_backup(context)
+    shards.brokers["b"].stop()
+    lose_offset_data(context, shards, "copy")
+    shards.offset.start()
+    drain_says(shards, "shard 'b' has not reported")
+    command = [context.bin / "fulmarctl", "--endpoint", shards.registry.endpoint, "shard", "drain", "a"]
+    log = context.dir / "drain.log"
+    with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as waiting:
+        try:
+            until(lambda: "shard 'b' has not reported" in log.read_text(), MOVE_SECONDS, "the drain waits")
+
+            shards.brokers["a"].stop()
+
+            until(lambda: "it has no serving leader" in log.read_text(), MOVE_SECONDS, "the drain misses its shard")
+            shards.brokers["b"].start()
+            shards.offset.await_recovery()
+            same([one["shards"] for one in shards.json("topic", "list")], [["a"]], "shards of the topic")
+        finally:
+            waiting.kill()
 
 
 @case("confirmed drains: a shard that is away is not called empty, and is missed after a restart of the registry")

@@ -264,8 +264,14 @@ class ShardDrain {
       const bool is_in_doubt = word.is == Is::kSilent || word.is == Is::kTooOld || word.is == Is::kNotAsked;
       if (!waits && is_in_doubt) std::cerr << "warning: " << shard_ << " has not said what it holds: " << word.why << "\n";
       if (!waits) return Ask(/*cancel=*/false);
-      if (!is_in_doubt) return AskUntilAccepted();
-      FULMAR_RETURN_IF_ERROR(Pause(word.why, "The drain has not begun"));
+      if (is_in_doubt) {
+        FULMAR_RETURN_IF_ERROR(Pause(word.why, "The drain has not begun"));
+        continue;
+      }
+      // The shard may go away while the offset service refuses, so it is asked again before each attempt.
+      const absl::Status status = Ask(/*cancel=*/false);
+      if (!absl::IsResourceExhausted(status)) return status;
+      FULMAR_RETURN_IF_ERROR(Pause(std::string(status.message()), "Afterwards, run the drain again"));
     }
   }
 
