@@ -152,6 +152,7 @@ void ShardImpl::OnChanges() {
     if (!changes_.topics.empty() || !changes_.groups.empty()) {
       duties_->readers.OnTopics(changes_.topics);
       duties_->progress_copies.OnTopics(changes_.topics);
+      duties_->claim_keeper.OnTopics(changes_.topics);
       duties_->retention.OnRulesChanged(changes_.retention);
       moves_.OnTopics(changes_.topics);
       capacity_.OnTopics(changes_.topics);

@@ -94,6 +94,15 @@ void ClaimKeeper::RenewNow() {
   Renew();
 }
 
+void ClaimKeeper::OnTopics(const std::vector<std::string>& names) {
+  for (const std::string& name : names) {
+    const Topic* const topic = context_.state.FindTopic(name);
+    if (topic == nullptr) continue;
+    const index::ClosedShard* const own = index::FindClosed(topic->definition, context_.options.name);
+    if (own != nullptr && own->ends.empty()) return RenewNow();
+  }
+}
+
 void ClaimKeeper::Renew() {
   next_renewal_ = 0;
   seen_.is_reminded = is_reminded_ && seen_.leadership != 0;

@@ -40,6 +40,9 @@ class ClaimKeeper {
   void RemindAgain();
   // The service may be waiting for what the next renewal says, such as the deletions that the log has.
   void RenewNow();
+  // These topics have changed. Once one has left, the shard hears of none of its later moves, and an empty service must
+  // wait for the shards that know them. So a topic that leaves makes the shard bring its list of shards up to date.
+  void OnTopics(const std::vector<std::string>& names);
 
  private:
   void Remind();
