@@ -107,11 +107,20 @@ void ShardTier::ShowProblem(const absl::Status& moved) {
   problem_ = std::move(why);
 }
 
+void ShardTier::ShowSizes(const tier::Mover::Counts& bytes) {
+  waiting_.Set(static_cast<double>(bytes.waiting));
+  local_.Set(static_cast<double>(bytes.local));
+  moved_.Set(static_cast<double>(bytes.moved));
+  elsewhere_.Set(static_cast<double>(bytes.elsewhere));
+}
+
 void ShardTier::Round(broker::Shard& shard, index::KvStore& index) {
   const absl::Status moved = Move(shard, index);
   if (stopped_) return;
   ShowProblem(moved);
   failing_.Set(moved.ok() ? 0 : 1);
+  // The sizes come last, so that whoever sees those of a round also sees whether it has failed.
+  if (mover_.has_value()) ShowSizes(mover_->bytes());
   if (!moved.ok())
     FULMAR_LOG_EVERY(
         absl::Seconds(10), kWarn, "object_storage_fails",
@@ -173,10 +182,6 @@ absl::Status ShardTier::Move(broker::Shard& shard, index::KvStore& index) {
   const bool lags = log.applied - log.indexed > options_.tier_local_bytes || log.applied >= mover_->room();
   if (moved.ok() && bytes.local > options_.tier_local_bytes && lags) index.FlushAsync();
   uploaded_.Add(static_cast<uint64_t>(bytes.uploaded - uploaded));
-  waiting_.Set(static_cast<double>(bytes.waiting));
-  local_.Set(static_cast<double>(bytes.local));
-  moved_.Set(static_cast<double>(bytes.moved));
-  elsewhere_.Set(static_cast<double>(bytes.elsewhere));
   return moved;
 }
 

@@ -50,6 +50,7 @@ class ShardTier {
  private:
   void Round(broker::Shard& shard, index::KvStore& index);
   void ShowProblem(const absl::Status& moved);
+  void ShowSizes(const tier::Mover::Counts& bytes);
   absl::Status CheckFolderOnce(uint64_t replica);
   absl::Status Move(broker::Shard& shard, index::KvStore& index);
 

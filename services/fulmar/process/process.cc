@@ -352,7 +352,8 @@ std::vector<Process::Warning> Process::Warnings() const {
   std::vector<Warning> warnings;
   {
     absl::MutexLock lock(&mutex_);
-    if (!storage_problem_.empty()) warnings.push_back({Reason::kStorageFails, storage_problem_});
+    const std::string problem = storage_problem_ == nullptr ? "" : storage_problem_();
+    if (!problem.empty()) warnings.push_back({Reason::kStorageFails, problem});
   }
   for (const auto& [issuer, why] : access_.issuer_keys().Problems())
     warnings.push_back({Reason::kIssuerAway, why, issuer});

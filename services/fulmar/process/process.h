@@ -117,8 +117,9 @@ class Process {
   // OK for a service of which nothing was said.
   absl::Status health_of(Role service) const;
 
-  // ShardTier::problem(). It never makes the process unhealthy, because a restart would not help. Any thread.
-  void SetStorageProblem(std::string problem) {
+  // ShardTier::problem(), or null. It is asked for each answer, so that the status is as recent as the metrics. A
+  // problem never makes the process unhealthy, because a restart would not help. Any thread.
+  void ReadStorageProblemFrom(std::function<std::string()> problem) {
     absl::MutexLock lock(&mutex_);
     storage_problem_ = std::move(problem);
   }
@@ -204,7 +205,7 @@ class Process {
   bool told_health_ ABSL_GUARDED_BY(mutex_) = false;
   std::map<Role, absl::Status> health_ ABSL_GUARDED_BY(mutex_);
   absl::Status end_ ABSL_GUARDED_BY(mutex_);
-  std::string storage_problem_ ABSL_GUARDED_BY(mutex_);
+  std::function<std::string()> storage_problem_ ABSL_GUARDED_BY(mutex_);
   std::string note_ ABSL_GUARDED_BY(mutex_);
   std::string zone_ ABSL_GUARDED_BY(mutex_);
   std::atomic<bool> stops_fetching_ = false;

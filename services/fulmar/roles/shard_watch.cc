@@ -19,7 +19,13 @@ constexpr absl::Duration kRestForEachLag = absl::Microseconds(50);
 
 }  // namespace
 
+void ShardWatch::Start() {
+  process_.ReadStorageProblemFrom([&node = node_] { return node.storage_problem(); });
+  Look();
+}
+
 void ShardWatch::Stop() {
+  process_.ReadStorageProblemFrom(nullptr);
   common::RunAndWait(process_.control(), [this] { stopped_ = true; });
 }
 
@@ -47,7 +53,6 @@ void ShardWatch::Seen(absl::StatusOr<broker::ShardStatus> status) {
     const absl::Status& note =
         status->serving ? status->health : status->log.space;  // a follower that is full is healthy, too
     process_.SetNote(std::string(note.message()));
-    process_.SetStorageProblem(storage_problem);
     if (++looks_ % kStatusesPerMetrics == 1) ShowMetrics(*std::move(status));
   }
   period_ = std::min(period_ * kPeriodGrowth, kStatusPeriod);

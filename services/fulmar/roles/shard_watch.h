@@ -17,7 +17,7 @@ class ShardWatch : public std::enable_shared_from_this<ShardWatch> {
   // `on_role` when the shard begins or ends to serve here.
   ShardWatch(Process& process, BrokerNode& node, std::function<void()> on_role)
       : process_(process), node_(node), on_role_(std::move(on_role)) {}
-  void Start() { Look(); }
+  void Start();
   // On any thread; nothing is looked at after it returns to the control thread.
   void Stop();
 
