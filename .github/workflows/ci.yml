@@ -85,7 +85,6 @@ jobs:
           name: logs-debian-${{ matrix.debian }}-${{ matrix.slice }}
           path: |
             build/logs
-            build/previous/*/build/logs
             build/dev/broken
             tests/record.json
       - if: ${{ !cancelled() && steps.cache.outcome == 'success' }}
