@@ -8,7 +8,7 @@ from classic_consumer import Member
 from classic_pop import ASSIGN, POPS, Popper, set_mode
 from classic_port import SUCCESS
 from grpc_calls import call
-from harness import SLOWNESS, case, check, same, until
+from harness import SLOWNESS, case, check, free_address, same, until
 from replicas import Cluster
 
 CLIENTS_WAIT = 3 * SLOWNESS  # seconds; a Go push consumer then drops its queues, and Java's does not start
@@ -83,3 +83,17 @@ def _(context):
 @case("consumers of each kind go on and start while the offset service refuses connections")
 def _(context):
     check_consumers_go_on(context, lambda offsets: [server.stop(signal.SIGKILL) for server in offsets])
+
+
+@case("a command works as soon as the only replica of the offset service is back")
+def _(context):
+    offset = context.server(role="offset", endpoint=free_address())
+    registry = context.server(f"--registry.offset_endpoints={offset.endpoint}", role="registry")
+    for _ in range(3):
+        offset.stop()
+        away = time.monotonic()
+        while time.monotonic() < away + 2:  # The pause between the registry's attempts grows to its maximum.
+            check("offset service" in registry.ctl("topic", "list", status=5), "the error names the service")
+        offset.start()
+
+        registry.ctl("topic", "list")

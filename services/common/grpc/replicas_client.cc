@@ -11,6 +11,7 @@ using SteadyClock = std::chrono::steady_clock;
 
 constexpr absl::Duration kSilence = absl::Milliseconds(1500);  // of one replica, when there are others
 constexpr absl::Duration kPause = absl::Milliseconds(100);     // when all have been asked: they may be choosing a leader
+constexpr int kPausesToReconnect = 3;                         // a busy machine may need more than one
 
 // A replica whose disk has failed says DATA_LOSS until it is restarted; the others go on without it.
 bool MayLeadElsewhere(grpc::StatusCode code) {
@@ -27,6 +28,7 @@ class ReplicasClient::Call : public std::enable_shared_from_this<Call> {
 
   void Begin() {
     std::tie(at_, replicas_) = all_->Answering();
+    if (MayReconnect() && all_->BeginReconnecting() && all_->Pause(shared_from_this())) return;
     ask_({*at_, replicas_ == 1 ? Left() : std::min(Left(), kSilence), shared_from_this()});
   }
 
@@ -41,6 +43,12 @@ class ReplicasClient::Call : public std::enable_shared_from_this<Call> {
   }
 
  private:
+  // A channel whose last attempt has failed refuses every call until its next one, although the server may be back.
+  // With several replicas, the rounds of a patient call outlast that.
+  bool MayReconnect() {
+    return replicas_ == 1 && patience_ == Patience::kUntilTimeout && Left() > 2 * kPause && reconnects_++ < kPausesToReconnect;
+  }
+
   absl::Duration Left() const { return std::max(absl::FromChrono(deadline_ - SteadyClock::now()), absl::Milliseconds(1)); }
 
   const std::shared_ptr<ReplicasClient> all_;
@@ -50,6 +58,7 @@ class ReplicasClient::Call : public std::enable_shared_from_this<Call> {
   std::shared_ptr<RpcClient> at_;
   size_t replicas_ = 0;
   size_t tries_ = 0;
+  int reconnects_ = 0;
 };
 
 bool ReplicasClient::Try::Failed(const grpc::Status& status) const { return call->Failed(status.error_code()); }
@@ -103,6 +112,17 @@ void ReplicasClient::Ask(absl::Duration timeout, Patience patience, std::functio
 std::pair<std::shared_ptr<RpcClient>, size_t> ReplicasClient::Answering() const {
   absl::MutexLock lock(&mutex_);
   return {replicas_[answering_].client, replicas_.size()};
+}
+
+bool ReplicasClient::BeginReconnecting() {
+  std::shared_ptr<grpc::Channel> channel;
+  {
+    absl::MutexLock lock(&mutex_);
+    channel = replicas_[answering_].channel;
+  }
+  if (channel->GetState(/*try_to_connect=*/false) != GRPC_CHANNEL_TRANSIENT_FAILURE) return false;
+  grpc::experimental::ChannelResetConnectionBackoff(channel.get());
+  return true;
 }
 
 bool ReplicasClient::HasLeft(const RpcClient* replica) const {

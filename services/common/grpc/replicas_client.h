@@ -23,8 +23,9 @@ namespace fulmar::common {
 
 // Replicas of a service, one of which leads. A call goes to the one that answered last; when that does not lead any more, cannot be
 // reached or says nothing, the next one is asked, until the call's time is over. So a call may be carried out twice: only for those that bear it.
-// With one replica there is nobody else to ask, and its errors are told at once. The replicas may change: calls and streams at
-// one that leaves are cancelled, and the calls go on elsewhere. A change to no replica at all is ignored.
+// With one replica there is nobody else to ask, and its errors are told at once; a patient call first gives a failed connection a new
+// attempt. The replicas may change: calls and streams at one that leaves are cancelled, and the calls go on elsewhere.
+// A change to no replica at all is ignored.
 // Owns:    the connections; Close() as RpcClient's, also for calls that wait between two replicas.
 // Borrows: `timers`. To be made with std::make_shared. Threads: any; callbacks on the queue's behind `clients`, or on that of `timers`.
 class ReplicasClient : public std::enable_shared_from_this<ReplicasClient> {
@@ -75,6 +76,8 @@ class ReplicasClient : public std::enable_shared_from_this<ReplicasClient> {
   void Use(const ReplicaChannels::List& channels);
   // The one to ask first, and how many there are.
   std::pair<std::shared_ptr<RpcClient>, size_t> Answering() const;
+  // Whether the connection to that one has failed. If so, the next attempt begins now.
+  bool BeginReconnecting();
   bool HasLeft(const RpcClient* replica) const;
   // `replica` does not answer as leader: the next one is asked first from now on, unless that is so already.
   void PassOver(const RpcClient* replica, bool was_silent);
