@@ -59,7 +59,7 @@ class Item(pytest.Item):
         except Exception as error:  # noqa: BLE001  (any error fails the case)
             word, said = "FAIL", describe(error)
         seconds = time.monotonic() - started
-        own = Record(word, case.name, said, seconds, case.again, short(case.log), case.quiet, expected)
+        own = Record(word, case.name, said, seconds, case.again, short(case.log), case.quiet, expected_failure=expected)
         records = said if isinstance(said, list) else [own]
         # Only plain values reach the main process from a worker of xdist.
         self.user_properties += [("record", dataclasses.asdict(record)) for record in records]

@@ -5,7 +5,6 @@ import signal
 import sys
 from collections.abc import Iterable
 
-import freeze
 import parts
 import report
 import rotation
@@ -48,8 +47,10 @@ def arguments() -> argparse.Namespace:
 def outcomes(options: argparse.Namespace) -> Iterable[run.Outcome]:
     if options.due:
         return rotation.due()
-    if options.by_slices:
-        return (rotation.run_slice(slices.BY_NAME[name]) for name in options.slice or freeze.missing(rotation.ROOT))
+    if options.full:
+        return rotation.full()
+    if options.slice:
+        return (rotation.run_slice(slices.BY_NAME[name]) for name in options.slice)
     outcome = run.run_parts(options.parts, fail_fast=options.fail_fast)
     outcome.table.append(f"FULMAR_SEED={report.seed()}")
     return [outcome]
@@ -65,15 +66,15 @@ def main() -> int:
         problems = run.prepare(options.parts).values()
         print(*problems, sep="\n")
         return int(any(problem.word == "FAIL" for problem in problems))
-    everything = run.Outcome()
+    everything, is_bad = run.Outcome(), False
     for outcome in outcomes(options):
         everything.records += outcome.records
         everything.table += outcome.table
-        is_bad = everything.count("FAIL") or (options.by_slices and everything.count("SKIP"))
+        is_bad = bool(everything.count("FAIL") or (options.by_slices and everything.count("SKIP")))
         if is_bad and options.fail_fast:
             break
     print(run.summary(everything.records, [*everything.table, f"{'together':52}{whole()}"]), flush=True)
-    return int(bool(everything.count("FAIL") or (options.by_slices and everything.count("SKIP"))))
+    return int(is_bad)
 
 
 if __name__ == "__main__":

@@ -19,7 +19,8 @@ class Failure:
     """A case that failed or was skipped."""
 
     case: str
-    again: str  # the command that repeats it, with $ROOT and $HOME in the place of one machine's folders
+    again: str  # the command that repeats it, with $ROOT and $HOME for folders; empty if only the whole slice does
+    skipped: bool = False
     mended_in: str = ""  # the commit on which that command has passed since
 
 
@@ -43,7 +44,8 @@ class Run:
 
     @property
     def open_failures(self) -> list[Failure]:
-        return [failure for failure in self.failures if not failure.mended_in]
+        """A skip is none of these, because it says something about the machine, and not about the code."""
+        return [failure for failure in self.failures if not (failure.mended_in or failure.skipped)]
 
 
 def git(root: pathlib.Path, *arguments: str) -> str:
@@ -92,7 +94,9 @@ def update(root: pathlib.Path, name: str, change: Callable[[Run | None], Run]) -
             fields = dataclasses.asdict(runs[known])
             entries[known] = {**fields, "checksum": checksum(known, fields)}
         unfinished = root / "build" / "record.new"
-        unfinished.write_text(json.dumps(entries, indent=2, ensure_ascii=False) + "\n", encoding="utf-8")
+        # The empty lines let git merge two branches that have run neighbouring slices.
+        text = json.dumps(entries, indent=2, ensure_ascii=False).replace(',\n  "', ',\n\n  "')
+        unfinished.write_text(f"{text}\n", encoding="utf-8")
         os.replace(unfinished, root / PATH)
 
 

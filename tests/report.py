@@ -16,6 +16,7 @@ from collections.abc import Callable
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 LOGS = ROOT / "build" / "logs"
 RESULTS_VARIABLE = "FULMAR_TEST_RESULTS"  # names the file that gets one line of JSON for each test
+NO_TEST = "the choice of tests"  # the name of the failure of a runner that has found nothing to run
 KEPT_RUNS = 5
 USUAL_SEED = 20261225  # so that one commit has one result, for everybody and for the CI; tests/explore tries others
 
@@ -94,6 +95,7 @@ class Record:
     again: str = ""  # the command that repeats this test alone
     log: str = ""
     quiet: bool = False  # a pass is counted but not printed
+    is_case: bool = True  # otherwise a build or a whole runner has failed
     expected_failure: bool = False  # it counts as a pass, and the text says why it has to fail
 
     def __str__(self):
@@ -155,6 +157,6 @@ class Report:
     def finish(self):
         """Prints the last line and returns the exit status."""
         if not any(self.counts.values()):
-            self.line("FAIL", "the choice of tests", "it matches none")
+            self.add(Record("FAIL", NO_TEST, "it matches none", is_case=False))
         print("{PASS} passed, {FAIL} failed, {SKIP} skipped".format(**self.counts), flush=True)
         return 1 if self.counts["FAIL"] else 0

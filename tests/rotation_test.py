@@ -27,6 +27,8 @@ planted = pathlib.Path("build/planted", part)
 word, result = planted.read_text() if planted.exists() else "PASS", report.Report()
 if word not in result.counts:
     word = "FAIL" if os.system(word) else "PASS"
+if "--alone" in sys.argv and os.path.exists("build/planted/renamed"):
+    sys.exit(result.finish())
 if "--alone" not in sys.argv:
     result.line("PASS", "first")
 again = report.command_line(f"tests/{part}/run", "--alone", LOG=report.ROOT / "log", CACHE=pathlib.Path.home() / "cache")
@@ -93,9 +95,7 @@ class Clone(unittest.TestCase):
         done = self.call("tools/test", *arguments, **variables)
         self.assertEqual(done.returncode, status, done.stdout)
         self.said = done.stdout
-        return re.findall(
-            r"^== (?:the slice )?((?:what failed in the slice )?[\w-]+)(?::| on )", done.stdout, re.MULTILINE
-        )
+        return re.findall(r"^== (?:the slice )?((?:what failed in the slice )?[\w-]+):", done.stdout, re.MULTILINE)
 
     def refusal(self):
         """The reasons for which tools/release refuses, once the record is committed."""
@@ -140,16 +140,50 @@ class RecordTest(Clone):
     def test_a_skip_is_no_pass(self):
         self.write("build/planted/checks", "SKIP")
         self.run_tests("--slice", "lint", status=1)
-        self.run_tests("--due", status=1)
 
-        self.assertEqual((self.runs()["lint"].skipped, len(self.runs()["lint"].open_failures)), (1, 1))
+        self.assertEqual([failure.case for failure in self.runs()["lint"].failures], ["checks: second"])
+        self.assertIn("the slice lint: in its last run, 0 failed and 1 were skipped", self.refusal())
 
-    def test_a_build_that_fails_is_recorded(self):
+    def test_another_seed_does_not_erase_a_failure(self):
+        self.write("build/planted/checks", "test $FULMAR_SEED != 7")
+        self.run_tests("--slice", "lint", status=1, FULMAR_SEED="7")
+        for _ in range(2):
+            self.assertEqual(self.run_tests("--slice", "lint", status=1, FULMAR_SEED="8"), ["lint", "again"])
+            (failure,) = self.runs()["lint"].open_failures
+            self.assertRegex(failure.again, r"^FULMAR_SEED=7 LOG=\$ROOT/log ")
+        self.write("build/planted/checks", "PASS")
+        self.run_tests("--slice", "lint")
+
+        self.assertTrue(self.runs()["lint"].has_passed)
+
+    def test_the_failure_of_a_case_that_is_gone_ends(self):
+        self.write("build/planted/checks", "FAIL")
+        self.run_tests("--slice", "lint", status=1)
+        self.write("build/planted/renamed", "")
+        self.run_tests("--due")
+
+        self.assertEqual(self.runs()["lint"].open_failures, [])
+
+    def test_branches_that_have_run_neighbouring_slices_merge(self):
+        self.run_tests("--slice", "lint")
+        base = self.commit("the first record")
+        self.run_tests("--slice", "console")
+        theirs = self.commit("their record")
+        self.git("reset", "--hard", base)
+        self.run_tests("--slice", "explore")
+        self.commit("our record")
+        self.git("merge", "--no-edit", theirs)
+
+        self.assertEqual(list(self.runs()), ["console", "explore", "lint"])
+
+    def test_after_a_failed_build_the_whole_slice_comes_first(self):
         self.write("tools/build", "#!/bin/sh\nexit 1")
         self.commit("break the build")
         self.run_tests("--slice", "lint", status=1)
+        self.git("checkout", "HEAD~", "--", "tools/build")
+        self.commit("mend the build")
 
-        self.assertEqual(self.runs()["lint"].failures[0].again, "tools/build dev fulmar_generated")
+        self.assertEqual(self.run_tests("--due"), ["lint", "console"])
 
     def test_a_slice_that_takes_too_long_fails(self):
         self.write("tests/slices.py", f"{(self.root / 'tests/slices.py').read_text()}LIMIT_SECONDS = 1")
@@ -187,7 +221,7 @@ class RecordTest(Clone):
         record["lint"].update(failed=0, failures=[])
         self.write(last_runs.PATH, json.dumps(record))
 
-        self.run_tests("--due", status=1)
+        self.assertEqual(self.run_tests("--slice", "console", status=1), [])
         self.assertIn("the entry of lint does not match its checksum", self.said)
         self.assertIn("does not match its checksum", self.refusal()[0])
 
@@ -219,7 +253,7 @@ class ReleaseTest(Clone):
         self.write("build/planted/explore", "PASS")
         self.change("a fix\n\nFound-by: explore")
 
-        self.assertEqual(self.run_tests("--full"), ["gate", "explore"])
+        self.assertEqual(self.run_tests("--full"), ["gate", "explore", "again"])
         self.assertEqual(self.refusal(), [])
 
     def test_a_fix_repeats_a_slice_that_had_passed(self):
@@ -228,6 +262,25 @@ class ReleaseTest(Clone):
         fix = self.change("a fix\n\nFound-by: lint")
 
         self.assertEqual(self.refusal(), [f"the slice {name}: it has not run since {fix}" for name in ("gate", "lint")])
+
+    def test_a_merge_is_judged_by_the_commits_that_it_brings(self):
+        freeze = self.freeze()
+        fix = self.change("a fix\n\nFound-by: lint")
+        self.git("reset", "--hard", freeze)
+        self.run_tests("--full")
+        self.commit("the record")
+        self.git("merge", "--no-edit", fix)
+
+        self.assertEqual(self.refusal(), [f"the slice {name}: it has not run since {fix}" for name in ("gate", "lint")])
+
+    def test_a_merge_that_changes_more_is_no_fix(self):
+        freeze = self.freeze()
+        fix = self.change("a fix\n\nFound-by: lint")
+        self.git("reset", "--hard", freeze)
+        self.git("merge", "--no-ff", "--no-commit", fix)
+        merge = self.change("a merge with a feature")
+
+        self.assertRegex(self.refusal()[0], f"^{merge} .* came after the freeze")
 
     def test_any_other_change_needs_a_new_freeze(self):
         for message in ("a feature", "a fix\n\nFound-by: no-such-slice"):

@@ -30,7 +30,7 @@ def prepare(parts):
         if status == -signal.SIGINT:
             raise KeyboardInterrupt
         for part in needed_by if status != 0 else ():
-            problems.setdefault(part.name, Record(word, "all tests", f"they need `{' '.join(command)}`, which failed", again=" ".join(command), log=log))
+            problems.setdefault(part.name, Record(word, "all tests", f"they need `{' '.join(command)}`, which failed", again=" ".join(command), log=log, is_case=False))
 
     def fetch():
         for want in dict.fromkeys(want for part in parts for want in part.wants):
@@ -92,13 +92,15 @@ def run(command, log, limit):
     deadline = time.monotonic() + limit
     status, last, records = watch(command, log, limit)
     totals, counts = LAST_LINE.fullmatch(last), collections.Counter(record.word for record in records)
+    problem = ""
     if not totals:
-        reason = f"no result within {limit} s" if time.monotonic() >= deadline else f"it ended with status {status} and without a result line"
-        records.append(Record("FAIL", "its runner", reason))
+        problem = f"no result within {limit} s" if time.monotonic() >= deadline else f"it ended with status {status} and without a result line"
     elif [int(total) for total in totals.groups("0")] != [counts[word] for word in ("PASS", "FAIL", "SKIP")]:
-        records.append(Record("FAIL", "its runner", f"its last line, {last!r}, does not agree with the tests that it reported"))
+        problem = f"its last line, {last!r}, does not agree with the tests that it reported"
     elif status != 0 and not counts["FAIL"]:
-        records.append(Record("FAIL", "its runner", f"it ended with status {status} although nothing failed"))
+        problem = f"it ended with status {status} although nothing failed"
+    if problem:
+        records.append(Record("FAIL", "its runner", problem, is_case=False))
     return [dataclasses.replace(one, again=one.again or report.command_line(*command), log=one.log or report.short(log)) for one in records]
 
 
@@ -106,7 +108,7 @@ def run_part(part, logs, limit):
     command = [ROOT / "tests" / (part.folder or part.name) / "run", "--bin", ROOT / "build" / part.programs / "bin", *part.arguments]
     records = run(command, logs / f"{part.name}.log", limit)
     if part in GATE and (missing := promises.unguarded(part.name, [record.name for record in records])):
-        records.append(Record("FAIL", "tests/promises.py", f"no test has run for: {'; '.join(missing)}", again=report.command_line("tools/test", "--gate", part.name)))
+        records.append(Record("FAIL", "tests/promises.py", f"no test has run for: {'; '.join(missing)}", is_case=False))
     return records
 
 
