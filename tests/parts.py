@@ -59,7 +59,7 @@ CONSOLE = Part(
     1500,
     {"release": SERVER},
     ["browser"],
-    ["issuers", "python"],
+    ["issuers", "python", "spreadsheet"],
     before_builds=[["tools/build-console"]],
 )
 DEPLOY = Part(
@@ -121,8 +121,6 @@ TUTORIAL = Part(
     folder="integration",
     arguments=["--only", "^docs/tutorial.md: .* with shorter waits"],
 )
-GATE_INTEGRATION = INTEGRATION.but("--gate", limit_seconds=1200, wants=["grpcurl", "postgresql"])
-GATE_INTEROP = INTEROP.but("--gate", limit_seconds=900, wants=LANGUAGES)
 
 # What the README's command runs, in this order. None of it needs a linter or a second compiler.
 USUAL = [
@@ -134,10 +132,10 @@ USUAL = [
         builds={"release": ["fulmar_unit_tests"]},
         needs=[],
     ),
-    GATE_INTEGRATION,
+    INTEGRATION.but("--gate", limit_seconds=1200, wants=["grpcurl", "postgresql"]),
     CONSOLE.but("--gate", wants=[]),
     TORTURE.but("--gate", limit_seconds=600, builds={"release": FOR_TORTURE}),
-    GATE_INTEROP,
+    INTEROP.but("--gate", limit_seconds=900, wants=LANGUAGES),
 ]
 GATE = [
     *USUAL,

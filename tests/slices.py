@@ -35,8 +35,8 @@ def upgrades(*arguments: str) -> Part:
     return INTEROP.but("--older=only", *parts.UPGRADE_FROM, *arguments, prepares=[INSTALL_CLIENTS, BUILD_OLDER[-1]])
 
 
-def profiled(part: Part, *arguments: str) -> Part:
-    return part.but(*arguments, programs="profiled", after_builds=[["tools/build-profiled"]])
+def profiled(part: Part) -> Part:
+    return part.but(programs="profiled", after_builds=[["tools/build-profiled"]])
 
 
 def deploy(group: str, *wants: str, **changes: object) -> Part:
@@ -55,6 +55,10 @@ def fresh_system(name: str, what: str, choice: str) -> Slice:
     return Slice(name, f"the README's commands on {what}", [part])
 
 
+TODAY = INTEGRATION.but("--older=none")
+ONE_SERVER = ["--mode=standalone"]
+SEPARATE = ["--mode=split", "--mode=gateway", "--mode=year"]
+REPLICAS = ["--mode=replicas", "--mode=replicas-direct"]
 RUST = INTEROP.but(
     "--long",
     "--lang=rust",
@@ -71,19 +75,11 @@ BUILD_PACKAGES = [["tools/package"], ["env", "FULMAR_CROSS=arm64", "tools/packag
 
 # Slices that have never run come due in this order.
 SLICES = [
-    Slice("integration", "every integration case", [INTEGRATION.but("--older=none")]),
+    Slice("integration", "every integration case", [TODAY]),
     Slice("previous", "the integration tests of the last release, unchanged", [PREVIOUS.but("--older=none")]),
-    Slice("clients", "every client on one server", [clients("--mode=standalone")]),
-    Slice(
-        "clients-split",
-        "every client on separate services, and a year",
-        [clients("--mode=split", "--mode=gateway", "--mode=year")],
-    ),
-    Slice(
-        "clients-replicas",
-        "every client while replicas fail",
-        [clients("--mode=replicas", "--mode=replicas-direct")],
-    ),
+    Slice("clients", "every client on one server", [clients(*ONE_SERVER)]),
+    Slice("clients-split", "every client on separate services, and a year", [clients(*SEPARATE)]),
+    Slice("clients-replicas", "every client while replicas fail", [clients(*REPLICAS)]),
     Slice("clients-slow", "the slowest scenarios, and Rust's client", [clients("--slow"), RUST]),
     Slice("console", "every page and action of the console", [CONSOLE]),
     Slice("explore", "every seeded test with fresh seeds", [parts.EXPLORE]),
@@ -107,15 +103,13 @@ SLICES = [
     Slice("tsan", "the core and the event loops under TSan", [sanitizers("tsan", UNDER_TSAN, wants=[])]),
     *shares("asan-unit", "the unit tests under ASan and UBSan", parts.UNIT, 3),
     *shares("asan-integration", "the integration cases under ASan and UBSan", sanitizers("asan", UNDER_ASAN), 4),
+    Slice("profiled-integration", "every integration case on the server of a release", [profiled(TODAY)]),
+    Slice("profiled-clients", "every client on that server", [profiled(clients(*ONE_SERVER, *SEPARATE))]),
+    Slice("profiled-replicas", "the same while replicas fail", [profiled(clients(*REPLICAS))]),
     Slice(
-        "profiled",
-        "the server of packages and images, and its package",
-        [
-            profiled(parts.TORTURE),
-            profiled(parts.GATE_INTEGRATION),
-            profiled(parts.GATE_INTEROP),
-            profiled(deploy("package", "containers")),
-        ],
+        "package",
+        "the torture of that server, and its Debian package",
+        [profiled(parts.TORTURE), profiled(deploy("package", "containers"))],
     ),
     Slice(
         "image",

@@ -26,7 +26,7 @@ import server  # noqa: E402
 import group_scenarios, client_scenarios, failover_scenarios, order_scenarios, lossy_scenarios, broadcast_scenarios, consuming_scenarios, held_scenarios, transaction_scenarios, scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 from admission import Admission  # noqa: E402
 from context import AgentPool, Context  # noqa: E402
-from report import LOGS, ROOT, Case, Skip, command_line, logs_of_run  # noqa: E402
+from report import LOGS, ROOT, Case, Report, Skip, command_line, logs_of_run  # noqa: E402
 from scenario import SCENARIOS, Scenario  # noqa: E402
 import channel_scenarios, ecosystem_scenarios, remedy_scenarios, retry_scenarios, rolling_scenarios, token_scenarios, zone_scenarios  # noqa: E402,F401  pylint: disable=unused-import
 import http_scenarios, ledger_scenarios, memory_scenarios, promise_scenarios, sink_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
@@ -161,7 +161,7 @@ class Run:
             wanted = [lang for lang in self.options.languages if lang in languages_of(s)]
             if s.together:
                 wanted = [TOGETHER] if len(wanted) > 1 else []
-            if self.mode == "split" and self.mode not in s.gate and wanted and not (only or self.options.long):
+            if self.mode == "split" and wanted and not (s.routes or only or self.options.long):
                 wanted = [random.Random(f"{self.options.seed}/{s.name}").choice(wanted)]  # all have run it in the mode standalone
             if self.options.gate:
                 wanted = [lang for lang in wanted if (self.mode in s.gate and lang != "cpp") or f"{self.mode} {lang}" in s.gate]
@@ -256,7 +256,8 @@ def pytest_cmdline_main(config):
     known = {s.name for s in SCENARIOS} | {"main_job"}
     unknown = (set(named) - set(every)) | (set(options.scenario or []) - known)
     if unknown:
-        raise pytest.UsageError(f"unknown: {', '.join(sorted(unknown))} (see --list)")
+        print(f"unknown: {', '.join(sorted(unknown))} (see --list)")
+        return Report().finish()
     (LOGS / "interop").mkdir(parents=True, exist_ok=True)
     print("installing the official clients (the first time takes a minute)", flush=True)
     # Python's gRPC also carries the relay.

@@ -32,7 +32,7 @@ def large_messages_arrive_on_a_slow_line(c):
         consumer.stop()
 
 
-@scenario(gateway=True)
+@scenario(gateway=True, routes=True)
 def clients_of_many_topics_start(c):
     """Their settings are answered while they still ask for routes, where Node.js overlooks the answer."""
     topics = [c.topic(queues=1) for _ in range(MANY_TOPICS)]

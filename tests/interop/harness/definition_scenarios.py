@@ -6,7 +6,7 @@ from context import SECONDS, check, check_same, has_all, receive_one, receive_un
 from scenario import scenario
 
 
-@scenario()
+@scenario(routes=True)
 def first_message_of_any_kind_makes_its_topic(c):
     """A client may start before anybody made its topic, whatever it sends there; nothing has to be made by hand afterwards."""
     kinds = {

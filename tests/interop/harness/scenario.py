@@ -18,6 +18,7 @@ class Scenario:
     lossy: bool = False       # its server stands behind a relay that loses answers: Context.lose()
     together: bool = False    # runs once, with all languages at the same time: Context.languages
     gateway: bool = False     # runs in the short form of the mode gateway too
+    routes: bool = False      # depends on what a client does with its routes, so the mode split runs it with every client
     standalone: bool = False  # runs in that mode alone, and where `direct` or `gateway` say: its clients stay on the way that they took, or know no gateway
     upgrades: bool = False    # its servers begin as those of --previous
     replicas: bool = False    # needs servers with replicas: runs in that mode alone

@@ -27,7 +27,7 @@ EMPTY_VALUES = {"go", "node"}
 # The slow ones come first: the runner starts them in this order.
 
 
-@scenario(own_server=True, gateway=True, gate=("standalone",))
+@scenario(own_server=True, gateway=True, gate=("standalone",), routes=True)
 def survives_restart(c):
     """Clients go on by themselves after kill -9 and restart of the server or of one service, and nothing acknowledged is lost."""
     with Traffic(c) as traffic:
@@ -45,7 +45,7 @@ def survives_restart(c):
     traffic.check_settled(settled, serving)
 
 
-@scenario(own_server=True)
+@scenario(own_server=True, routes=True)
 def server_stops_gracefully(c):
     """SIGTERM under connected clients: parked receives are answered, the server ends with success; restarted, all goes on."""
     agent = c.own_agent()
@@ -215,7 +215,7 @@ def acknowledged_message_is_gone(c):
     check_nothing_left(consumer)
 
 
-@scenario(WITH_RUST, gateway=True, large=True, gate=("standalone", "split", "gateway", "split cpp"))
+@scenario(WITH_RUST, gateway=True, large=True, gate=("standalone", "split", "gateway", "split cpp"), routes=True)
 def sends_and_receives(c):
     """Bodies of every size, tags, keys and properties arrive as they were sent."""
     topic, group = c.topic(), c.group()
@@ -419,7 +419,7 @@ def burst_over_the_quota_gets_through(c):
     receive_until(c.simple(c.group(), topic), has_all(sent), SECONDS)
 
 
-@scenario()
+@scenario(routes=True)
 def unknown_topic_and_group_are_created(c):
     """Nothing has to be declared: a topic exists when it is first asked for, a group when it first consumes."""
     topic = c.name("auto")
