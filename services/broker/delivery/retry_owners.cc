@@ -289,7 +289,10 @@ void RetryOwners::EndDelayed(const BookPtr& book, int64_t id, uint32_t topic_id)
   held_ends_.With(id, life_.Bind([this, book, id, topic_id](absl::StatusOr<HeldEnds::Turn> turn) {
     const std::optional<HeldState> held = context_.state.held().Find(id);
     if (!turn.ok() || !held || held->stage != HeldStage::kWaiting) return EndRead(book);
-    const auto ended = life_.Bind([this, book](const absl::Status&) { EndRead(book); });
+    const auto ended = life_.Bind([this, book](const absl::Status&) {
+      if (book->stage == Book::Stage::kCounting) book->stage = Book::Stage::kReading;  // It may be in a queue now.
+      EndRead(book);
+    });
     // It is skipped in its queue, where ReturningRetries finds it if the topic comes back.
     if (context_.state.deleted_topics().contains(topic_id)) return held_ends_.Release(*std::move(turn), *held, ended);
     held_ends_.Drop(*std::move(turn), *held, DropReason::kTopicDeleted, ended);
