@@ -314,7 +314,7 @@ class RealSlicesTest(Clone):
 
     def test_full_and_the_hosted_workflow_run_the_same_slices(self):
         self.assertEqual(self.run_tests("--full"), ["gate", *NAMES])
-        self.assertEqual(json.loads(self.call("python3", "tests/slices.py").stdout), NAMES)
+        self.assertEqual(json.loads(self.call("python3", "tests/slices.py").stdout), ["gate", *NAMES])
         self.assertIn("$(python3 tests/slices.py)", (ROOT / ".github/workflows/ci.yml").read_text())
 
 

@@ -141,4 +141,4 @@ GATE = Slice("gate", "what every change must pass", parts.GATE)
 BY_NAME = {one.name: one for one in [GATE, *SLICES]}
 
 if __name__ == "__main__":
-    print(json.dumps([one.name for one in SLICES]))
+    print(json.dumps(list(BY_NAME)))

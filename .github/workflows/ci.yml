@@ -10,7 +10,7 @@ on:
   workflow_dispatch:
     inputs:
       full:
-        description: Run every slice instead of the gate
+        description: Also run every slice of the other tests
         type: boolean
 
 permissions:

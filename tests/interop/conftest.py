@@ -161,7 +161,7 @@ class Run:
             wanted = [lang for lang in self.options.languages if lang in languages_of(s)]
             if s.together:
                 wanted = [TOGETHER] if len(wanted) > 1 else []
-            if self.mode == "split" and wanted and not (s.routes or only or self.options.long):
+            if self.mode == "split" and wanted and not (s.routes or only or self.options.long or self.options.gate):
                 wanted = [random.Random(f"{self.options.seed}/{s.name}").choice(wanted)]  # all have run it in the mode standalone
             if self.options.gate:
                 wanted = [lang for lang in wanted if (self.mode in s.gate and lang != "cpp") or f"{self.mode} {lang}" in s.gate]

@@ -10,7 +10,8 @@ import threading
 import time
 from collections.abc import Iterator
 
-MOST_RUNNABLE = 3 * len(os.sched_getaffinity(0))
+MOST_RUNNABLE = 3 * (os.cpu_count() or 1)
+ALWAYS_ADMITTED = 3  # so that a machine that is busy with other work does not make the run endless
 SAMPLES, SAMPLE_SECONDS = 4, 0.05
 
 
@@ -33,9 +34,8 @@ class Admission:
 
     @contextlib.contextmanager
     def turn(self) -> Iterator[None]:
-        """One scenario always runs, so a machine that is busy with other work only makes the run slow."""
         with self._door:
-            while self._running and is_busy():
+            while len(self._running) >= ALWAYS_ADMITTED and is_busy():
                 pass
             self._running.add(ticket := object())
         try:
