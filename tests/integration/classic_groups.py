@@ -121,6 +121,20 @@ def _(context):
     same(Consumer(server, "g", ["t"]).heartbeat().take("t", 1), 4, "the start")
 
 
+@case("classic groups: a member that asks for its offset as Java 5.0.0 does gets the start of its group")
+def _(context):
+    server = context.server()
+    server.ctl("group", "create", "g", "--from", "earliest")
+    topic_with(server, 8)
+    question = {"consumerGroup": "g", "topic": "t", "queueId": 0, "setZeroIfNotFound": "false"}
+    same(Consumer(server, "g").ask(classic.QUERY_OFFSET, **question)[0], classic.NOT_FOUND, "a tool")
+    member = Consumer(server, "g", ["t"], lite=True, version=413).heartbeat()
+
+    same(member.ask(classic.QUERY_OFFSET, **question), (SUCCESS, ""))
+
+    same(member.fields["offset"], "0")
+
+
 @case("classic groups: the client chooses the start only if neither group nor topic does", gate=True)
 def _(context):
     server = context.server(QUICK_RETENTION)

@@ -47,11 +47,12 @@ auto AnswerOffset(common::Executor& loop, Reply reply) {
 void QueryGroupOffset(const Core& core, const Call& call, Reply reply) {
   absl::StatusOr<Place> place = PlaceOf(call);
   if (!place.ok()) return std::move(reply)(ErrorAnswer(place.status()));
-  if (call.fields().Has("setZeroIfNotFound") && !call.fields().Flag("setZeroIfNotFound")) {
+  const ConsumerGroup* const group = FindGroup(*call.session, place->group);
+  // Tools ask in this way for the saved offset alone. But so does every consumer of Java 5.0.0.
+  if (group == nullptr && call.fields().Has("setZeroIfNotFound") && !call.fields().Flag("setZeroIfNotFound")) {
     return core.shard.GetOffset(call.session->client(), place->topic, place->group, place->queue,
                                 AnswerOffset(core.loop, std::move(reply)));
   }
-  const ConsumerGroup* const group = FindGroup(*call.session, place->group);
   broker::TakeQueueCommand command{
       .client = call.session->client(),
       .group = place->group,

@@ -304,7 +304,7 @@ TEST_F(ConsumeTest, AGroupGoesOnWhereItSavedItsPlace) {
     return fields;
   };
 
-  EXPECT_EQ(Ask(*client, kQueryConsumerOffset, with("setZeroIfNotFound", "false"))->code, kQueryNotFound);
+  EXPECT_EQ(Ask(*client, kQueryConsumerOffset, with("setZeroIfNotFound", "false"))->fields.Text("offset"), "0");
   EXPECT_EQ(Ask(*client, kQueryConsumerOffset, place)->fields.Text("offset"), "0");
   EXPECT_EQ(Ask(*client, kUpdateConsumerOffset, with("commitOffset", "2"))->code, kSuccess);
   EXPECT_EQ(Ask(*client, kUpdateConsumerOffset, with("commitOffset", "-1"))->code, kSuccess);
