@@ -4,7 +4,8 @@ import signal
 
 from classic_consumer import ROUTE, Consumer
 from classic_producer import Producer
-from harness import case, check, free_address, until
+from harness import Server, case, check, free_address, until
+from replicas import replicas
 
 
 @case("classic first routes: a registry that has just started holds the request until it knows the route", gate=True)
@@ -40,6 +41,33 @@ def _(context):
         gateway.start()
         sent = Producer(gateway, language="GO").store("t", b"early")
         check(int(sent.fields["queueOffset"]) == number, sent)
+
+
+@case("classic first routes: Java gets the route of a topic whose shards are known, while others may still come")
+def _(context):
+    """A shard without a majority keeps the registry from being ready for half a minute."""
+    offset = context.server(role="offset", endpoint=free_address())
+    flags = ("--registry.offset_endpoints=" + offset.listen, "--registry.route_mode=gateway")
+    gateway = context.server(*flags, role="registry", endpoint=free_address())
+    lists = ("--broker.offset_endpoints=" + offset.listen, "--broker.registries=" + gateway.listen)
+    context.server(*lists, role="broker")
+    until(lambda: gateway.cluster()["shards"], 10, "the broker is known")
+    gateway.ctl("topic", "create", "t")
+    gateway.ctl("send", "t", "the broker has the topic")
+    addresses = [free_address() for _ in range(3)]
+    alone = ("--broker.shard=other", "--broker.replicas=" + replicas(addresses))
+    Server(context, *lists, *alone, role="broker", endpoint=addresses[0]).launch()
+    until(lambda: len(gateway.cluster()["shards"]) == 2, 20, "the other shard is known")
+    gateway.stop()
+    gateway.start()
+    client = Consumer(gateway, "g")
+
+    client.ask(ROUTE, topic="TBW102")
+    answer = client.ask(ROUTE, topic="t")
+
+    check(answer[0] == 0 and b"shard-0" in client.body, answer)
+    ready = context.run_fulmar("health", "--listen", gateway.listen, "--service", "ready")
+    check(ready.returncode != 0, "the route came only when the registry was ready")
 
 
 @case("classic first routes: a registry without brokers says so")

@@ -63,12 +63,12 @@ void CallTable::Add(RequestCode code, Handler handler) {
                absl::StrCat("two handlers for request code ", code));
 }
 
-void CallTable::HoldUntil(RequestCode code, std::function<bool(absl::Duration came)> may_run) {
+void CallTable::HoldUntil(RequestCode code, std::function<bool(const Call&, absl::Duration came)> may_run) {
   Handler& added = handlers_.at(code);
   added = [this, run = std::move(added), may_run = std::move(may_run)](Call call, Reply reply) {
     Session& from = *call.session;
     held_.Try(from, [&, came = clock_.Steady(), call = std::move(call), reply = std::move(reply)]() mutable {
-      if (!may_run(came)) return false;
+      if (!may_run(call, came)) return false;
       run(std::move(call), std::move(reply));
       return true;
     });

@@ -103,7 +103,7 @@ class CallTable {
   // One handler for each code.
   void Add(RequestCode code, Handler handler);
   // Calls wait for the handler that was added until `may_run` is true. It gets the steady time at which the call came.
-  void HoldUntil(RequestCode code, std::function<bool(absl::Duration came)> may_run);
+  void HoldUntil(RequestCode code, std::function<bool(const Call&, absl::Duration came)> may_run);
   void AddWatcher(ConsumerWatcher& watcher) { watchers_.push_back(&watcher); }
   const std::vector<ConsumerWatcher*>& watchers() const { return watchers_; }
   void CountRefusalsIn(v2edge::Refusals& refusals) { refusals_ = &refusals; }

@@ -17,7 +17,6 @@ namespace fulmar::classic {
 namespace {
 
 using index::kRetryPrefix;
-constexpr std::string_view kTemplateTopic = "TBW102";
 
 absl::Status NoSuchTopic(std::string_view topic) {
   return errors::TopicNotFound(

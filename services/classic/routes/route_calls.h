@@ -3,11 +3,15 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "services/classic/base/calls.h"
 #include "services/registry/route_source.h"
 
 namespace fulmar::classic {
+
+// Producers take its route for a topic that does not exist yet.
+inline constexpr std::string_view kTemplateTopic = "TBW102";
 
 struct RouteOptions {
   std::string cluster = "DefaultCluster";

@@ -2,6 +2,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -27,14 +28,21 @@ constexpr absl::Duration kLongestRouteWait = absl::Seconds(5);
 // Brokers announce themselves every 2 s. Calls no longer wait for one that has not done so by this time.
 constexpr absl::Duration kBrokersHeard = absl::Seconds(3);
 
+// The route of such a topic is right already, whichever other shards have not announced themselves yet.
+bool HasAllLeaders(const registry::RouteTable& table, const std::string& name) {
+  const std::optional<index::TopicDefinition> topic = table.FindTopic(name);
+  const std::vector<std::string> holders = topic ? index::HoldersOf(*topic) : std::vector<std::string>();
+  return !holders.empty() && table.Leaders(holders).size() == holders.size();
+}
+
 // What has to be known before a route is right.
 class WhenReady final : public registry::ShardDirectory {
  public:
-  WhenReady(registry::ShardDirectory& directory, const std::atomic<bool>& is_ready)
-      : directory_(directory), is_ready_(is_ready) {}
+  WhenReady(registry::ShardDirectory& directory, const registry::RouteTable& table, const std::atomic<bool>& is_ready)
+      : directory_(directory), table_(table), is_ready_(is_ready) {}
   void FindTopic(const std::string& name,
                  absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) override {
-    if (is_ready_) return directory_.FindTopic(name, std::move(done));
+    if (is_ready_ || HasAllLeaders(table_, name)) return directory_.FindTopic(name, std::move(done));
     std::move(done)(errors::HaNotAvailable("this registry has just started, and does not know all brokers yet"));
   }
   void LookUpTopic(const std::string& name,
@@ -42,12 +50,13 @@ class WhenReady final : public registry::ShardDirectory {
     is_ready_ ? directory_.LookUpTopic(name, std::move(done)) : FindTopic(name, std::move(done));
   }
   std::vector<registry::ShardPlace> Shards(const std::vector<std::string>& names) override {
-    return is_ready_ ? directory_.Shards(names) : std::vector<registry::ShardPlace>();
+    return is_ready_ || !names.empty() ? directory_.Shards(names) : std::vector<registry::ShardPlace>();
   }
   size_t CountShards() override { return directory_.CountShards(); }
 
  private:
   registry::ShardDirectory& directory_;
+  const registry::RouteTable& table_;
   const std::atomic<bool>& is_ready_;
 };
 
@@ -77,8 +86,11 @@ ClassicRegistry::Part::Part(ClassicRegistry& all, common::EventLoop& loop, regis
                                    .advertised = ToldAddress(options)}));
   classic::AddNameServerCalls(calls, loop, definitions, "DefaultCluster",
                               [&all](const classic::Session& session) { return all.BrokersFor(session); });
-  for (const classic::RequestCode code : {classic::kGetRouteInfoByTopic, classic::kGetBrokerClusterInfo})
-    calls.HoldUntil(code, [&all](absl::Duration came) { return all.HasWaitedForShards(came); });
+  calls.HoldUntil(classic::kGetRouteInfoByTopic, [&all](const classic::Call& call, absl::Duration came) {
+    return all.HasWaitedForShards(came) || all.NeedsNoOtherShards(call);
+  });
+  calls.HoldUntil(classic::kGetBrokerClusterInfo,
+                  [&all](const classic::Call&, absl::Duration came) { return all.HasWaitedForShards(came); });
   calls.CountRefusalsIn(all.process_.refusals());
   calls.AddForOthers([this, &all, is_gateway](classic::Call call, classic::Reply reply) {
     is_gateway ? shards.Pass(std::move(call), std::move(reply)) : all.StandIn(std::move(call), std::move(reply));
@@ -87,11 +99,12 @@ ClassicRegistry::Part::Part(ClassicRegistry& all, common::EventLoop& loop, regis
 }
 
 ClassicRegistry::ClassicRegistry(Process& process, registry::ShardDirectory& directory,
-                                 index::DefinitionStore& definitions,
+                                 const registry::RouteTable& table, index::DefinitionStore& definitions,
                                  const common::PerLoop<gateway::ShardsClient>& shards)
     : process_(process),
+      table_(table),
       started_(process.machine().clock.Steady()),
-      directory_(std::make_unique<WhenReady>(directory, is_ready_)),
+      directory_(std::make_unique<WhenReady>(directory, table, is_ready_)),
       bounds_(std::make_shared<classic::SharedBounds>(process.server().data_plane(), process.machine().clock,
                                                       &process.access())),
       server_(process.machine().metrics),
@@ -109,6 +122,16 @@ bool ClassicRegistry::HasWaitedForShards(absl::Duration since) const {
   const absl::Duration now = process_.machine().clock.Steady();
   return is_ready_ || now >= since + kLongestRouteWait ||
          (directory_->CountShards() == 0 && now >= started_ + kBrokersHeard);
+}
+
+bool ClassicRegistry::NeedsNoOtherShards(const classic::Call& call) const {
+  const std::string topic(call.fields().Text("topic"));
+  // Java asks for this route in advance, and its first send waits behind that. It asks again if it has a use for it.
+  if (topic == classic::kTemplateTopic) return call.request.language == classic::kJava;
+  // Whether a gateway can pass on the requests of other clients depends on the number of all shards.
+  if (TakesEverything(process_.options()) && !classic::NamesShards(call.request.language, call.request.version))
+    return false;
+  return !topic.starts_with(index::kRetryPrefix) && HasAllLeaders(table_, topic);
 }
 
 std::map<std::string, std::string> ClassicRegistry::BrokersFor(const classic::Session& session) const {

@@ -14,6 +14,7 @@
 #include "services/gateway/classic_shards.h"
 #include "services/index/ports.h"
 #include "services/registry/route_source.h"
+#include "services/registry/route_table.h"
 
 namespace fulmar {
 
@@ -23,11 +24,11 @@ namespace fulmar {
 class ClassicRegistry {
  public:
   // Before process.Serve().
-  ClassicRegistry(Process& process, registry::ShardDirectory& directory, index::DefinitionStore& definitions,
-                  const common::PerLoop<gateway::ShardsClient>& shards);
+  ClassicRegistry(Process& process, registry::ShardDirectory& directory, const registry::RouteTable& table,
+                  index::DefinitionStore& definitions, const common::PerLoop<gateway::ShardsClient>& shards);
 
-  // The brokers have announced themselves. Until then, requests for routes wait: clients use a route for half a
-  // minute, also one that lacks a shard. Any thread.
+  // The brokers have announced themselves. Until then, requests for routes that might lack a shard wait, because
+  // clients use a route for half a minute. Any thread.
   void SetReady() { is_ready_ = true; }
 
   // Before process.Shutdown().
@@ -47,10 +48,13 @@ class ClassicRegistry {
   std::map<std::string, std::string> BrokersFor(const classic::Session& session) const;
   // Whether a question about shards is due: the registry is ready, or should refuse it before the client gives up.
   bool HasWaitedForShards(absl::Duration since) const;
+  // Whether this request for a route is due before that. Java waits only 3 s for one.
+  bool NeedsNoOtherShards(const classic::Call& call) const;
   void StandIn(classic::Call call, classic::Reply reply);
   void PassMessage(classic::Call call, classic::Reply reply);
 
   Process& process_;
+  const registry::RouteTable& table_;
   const absl::Duration started_;
   std::atomic<bool> is_ready_ = false;
   const std::unique_ptr<registry::ShardDirectory> directory_;

@@ -141,7 +141,7 @@ absl::Status WithRegistry(Process& process, MemberServices& cards, RunService ru
     return gateway::StreamGateway{loop, process.machine().clock, shards.of(loop), table, routes, stream_bytes};
   });
   broker::StreamHandler streams(gateway::PassedStreams(stream_gateways), process.server(), process.rpc_metrics());
-  ClassicRegistry classic(process, routes, stores, shards);
+  ClassicRegistry classic(process, routes, table, stores, shards);
   admin::RemoteAdminView view(process.server().clients(), table, channel_to,
                               [&process] { return std::vector<admin::v1::ServiceStatus>{RegistryRow(process)}; });
   AdminServices admin(process, Role::kRegistry, stores, view,
