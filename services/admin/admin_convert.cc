@@ -159,6 +159,7 @@ admin::v1::DescribeTopicResponse ToProto(const std::string& shard, const broker:
   }
   proto.set_messages_in(state.messages_in);
   proto.set_bytes_in(state.bytes_in);
+  proto.set_behind_in_order(state.behind_in_order);
   admin::v1::ShardRetention* const retention = proto.add_shard_retentions();
   retention->set_shard(shard);
   SetDuration(state.retention.server_time, retention->mutable_server_time());

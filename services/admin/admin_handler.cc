@@ -12,6 +12,7 @@
 #include "services/admin/message_rights.h"
 #include "services/admin/remedy_convert.h"
 #include "services/admin/transaction_convert.h"
+#include "services/broker/api/chosen_queues.h"
 #include "services/common/base/status.h"
 #include "services/common/grpc/grpc_status.h"
 #include "services/index/deleted.h"
@@ -197,9 +198,14 @@ void AdminHandler::UpdateTopic(common::UnaryCall* reply, const admin::v1::Update
     if (wanted->type != found->type || (wanted->queues != found->queues && index::HasMessageGroups(found->type))) {
       // On as many shards as a topic of the new type has.
       if (request->topic().shards().empty() && wanted->type != found->type) wanted->shards.clear();
-      return Redefine(reply, *found, *wanted, response);
+      return Redefine(reply, *request, *found, *wanted, response);
     }
-    ChangeTopic(reply, *std::move(wanted), response);
+    if (request->force() || !broker::SpreadsKeysAnew(*found, *wanted)) return ChangeTopic(reply, *std::move(wanted), response);
+    view_.DescribeTopic(found->name, [this, reply, response, wanted = *wanted](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) {
+      // A shard that does not answer holds up no change of a topic.
+      if (absl::Status kept = broker::CheckKeysKeepTheirOrder(wanted.name, state.ok() ? state->behind_in_order() : ""); !kept.ok()) return Fail(reply, kept);
+      ChangeTopic(reply, wanted, response);
+    });
   });
 }
 
@@ -211,13 +217,13 @@ void AdminHandler::ChangeTopic(common::UnaryCall* reply, index::TopicDefinition 
   });
 }
 
-void AdminHandler::Redefine(common::UnaryCall* reply, const index::TopicDefinition& now, const index::TopicDefinition& wanted,
-                            admin::v1::UpdateTopicResponse* response) {
+void AdminHandler::Redefine(common::UnaryCall* reply, const admin::v1::UpdateTopicRequest& request, const index::TopicDefinition& now,
+                            const index::TopicDefinition& wanted, admin::v1::UpdateTopicResponse* response) {
   const auto update = [this, reply, response, wanted] { ChangeTopic(reply, wanted, response); };
   if (now.type == index::TopicType::kLite) return update();  // The store says why it refuses.
   // A mixed topic takes nearly everything, and what it has is delivered whatever its type is. So it can become what it should have been from the start.
   if (now.type == index::TopicType::kMixed && wanted.type != index::TopicType::kLite && wanted.queues == now.queues) return update();
-  view_.DescribeTopic(now.name, [this, reply, now, wanted, update](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) {
+  view_.DescribeTopic(now.name, [this, reply, now, wanted, update, force = request.force()](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) {
     if (!state.ok()) return reply->Finish(ToGrpc(state.status()));
     const bool used = state->messages_in() > 0 ||
                       std::any_of(state->queues().begin(), state->queues().end(), [](const admin::v1::QueueState& queue) { return queue.next_offset() > 0; });
@@ -228,6 +234,7 @@ void AdminHandler::Redefine(common::UnaryCall* reply, const index::TopicDefiniti
       return reply->Finish(ToGrpc(absl::InvalidArgumentError(absl::StrCat("topic '", now.name, "' has had messages, so ", what, " cannot change; make another topic"))));
     }
     if (wanted.type != now.type) return update();
+    if (absl::Status kept = broker::CheckKeysKeepTheirOrder(now.name, state->behind_in_order()); !kept.ok() && !force) return Fail(reply, kept);
     // The store lets the queues of message groups grow with a change of the type only.
     index::TopicDefinition between = now;
     between.type = index::TopicType::kNormal;
@@ -343,9 +350,9 @@ void AdminHandler::DescribeGroup(common::UnaryCall* reply, const admin::v1::Desc
   });
 }
 
-void AdminHandler::ResetGroupOffset(common::UnaryCall* reply, const admin::v1::ResetGroupOffsetRequest* request, admin::v1::ResetGroupOffsetResponse* /*response*/) {
+void AdminHandler::ResetGroupOffset(common::UnaryCall* reply, const admin::v1::ResetGroupOffsetRequest* request, admin::v1::ResetGroupOffsetResponse* response) {
   if (absl::StatusOr<broker::ResetOffset> reset = ResetFrom(*request); !reset.ok()) return Fail(reply, reset.status());
-  view_.ResetGroupOffset(*request, AnswerStatus(reply));
+  view_.ResetGroupOffset(*request, Answer(reply, response, [](auto done, auto* out) { *out = std::move(done); }));
 }
 
 void AdminHandler::SettleDeliveries(common::UnaryCall* reply, const admin::v1::SettleDeliveriesRequest* request, admin::v1::SettleDeliveriesResponse* response) {

@@ -22,7 +22,7 @@ class AdminView {
   // Merged over every shard that holds the object. NotFound, Unavailable.
   virtual void DescribeTopic(std::string topic, index::Done<admin::v1::DescribeTopicResponse> done) = 0;
   virtual void DescribeGroup(std::string group, index::Done<admin::v1::DescribeGroupResponse> done) = 0;
-  virtual void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) = 0;
+  virtual void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::Done<admin::v1::ResetGroupOffsetResponse> done) = 0;
   virtual void ListTransactions(admin::v1::ListTransactionsRequest request, index::Done<admin::v1::ListTransactionsResponse> done) = 0;
   virtual void ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) = 0;
   virtual void SettleDeliveries(admin::v1::SettleDeliveriesRequest /*request*/, index::Done<admin::v1::SettleDeliveriesResponse> done) {
@@ -129,7 +129,8 @@ class AdminHandler final : public common::RpcService {
   void Retry(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
   void ChangeTopic(common::UnaryCall* reply, index::TopicDefinition wanted, admin::v1::UpdateTopicResponse* response);
   // `wanted` changes what is tied to the messages of a topic: its type, or the queues in which its message groups are at home.
-  void Redefine(common::UnaryCall* reply, const index::TopicDefinition& now, const index::TopicDefinition& wanted, admin::v1::UpdateTopicResponse* response);
+  void Redefine(common::UnaryCall* reply, const admin::v1::UpdateTopicRequest& request, const index::TopicDefinition& now, const index::TopicDefinition& wanted,
+                admin::v1::UpdateTopicResponse* response);
 
   index::DefinitionStore& definitions_;
   AdminView& view_;

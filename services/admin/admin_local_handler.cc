@@ -104,11 +104,16 @@ void LocalAdminView::DescribeGroup(std::string group, index::Done<admin::v1::Des
   });
 }
 
-void LocalAdminView::ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) {
+void LocalAdminView::ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::Done<admin::v1::ResetGroupOffsetResponse> done) {
   absl::StatusOr<broker::ResetOffset> reset = ResetFrom(request);
   if (!reset.ok()) return std::move(done)(reset.status());
   if (!request.at_most().empty()) reset->check = [request, shard = shard_name_](int64_t again, int64_t skipped) { return CheckResetLimits(request, shard, again, skipped); };
-  shard_.ResetGroupOffset(request.group(), request.topic(), *reset, std::move(done));
+  const auto response = std::make_shared<admin::v1::ResetGroupOffsetResponse>();
+  reset->on_skipped = [response](int64_t messages) { response->set_skipped(response->skipped() + messages); };
+  shard_.ResetGroupOffset(request.group(), request.topic(), *reset, [response, done = std::move(done)](const absl::Status& status) mutable {
+    if (!status.ok()) return std::move(done)(status);
+    std::move(done)(*response);
+  });
 }
 
 void LocalAdminView::SettleDeliveries(admin::v1::SettleDeliveriesRequest request, index::Done<admin::v1::SettleDeliveriesResponse> done) {

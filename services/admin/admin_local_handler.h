@@ -44,7 +44,7 @@ class LocalAdminView : public AdminView {
   bool has_shard() const override { return true; }
   void DescribeTopic(std::string topic, index::Done<admin::v1::DescribeTopicResponse> done) override;
   void DescribeGroup(std::string group, index::Done<admin::v1::DescribeGroupResponse> done) override;
-  void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) override;
+  void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::Done<admin::v1::ResetGroupOffsetResponse> done) override;
   void SettleDeliveries(admin::v1::SettleDeliveriesRequest request, index::Done<admin::v1::SettleDeliveriesResponse> done) override;
   void DisconnectClient(std::string client_id, index::DoneStatus done) override;
   void ResumeRetention(index::DoneStatus done) override { shard_.ResumeRetention(std::move(done)); }

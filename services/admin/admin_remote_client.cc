@@ -150,6 +150,7 @@ void AddDescription(const admin::v1::DescribeTopicResponse& one, admin::v1::Desc
   merged.set_messages_in(merged.messages_in() + one.messages_in());
   merged.set_bytes_in(merged.bytes_in() + one.bytes_in());
   merged.set_dropped(merged.dropped() + one.dropped());
+  if (merged.behind_in_order().empty()) merged.set_behind_in_order(one.behind_in_order());
   SumDropped(one, merged);
 }
 
@@ -189,16 +190,21 @@ void RemoteAdminView::DescribeGroup(std::string group, index::Done<admin::v1::De
   AskShardsOf<Response>({}, "DescribeGroup", request, timeout_, std::move(merge), std::move(done));
 }
 
-void RemoteAdminView::ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) {
+void RemoteAdminView::ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::Done<admin::v1::ResetGroupOffsetResponse> done) {
   using Response = admin::v1::ResetGroupOffsetResponse;
-  const auto merge = [](const ShardAnswers<Response>& answers) {
+  const auto merge = [](const ShardAnswers<Response>& answers) -> absl::StatusOr<Response> {
     std::vector<std::string> reset;
+    Response sum;
     for (const ShardAnswer<Response>& answer : answers) {
-      if (answer.response.ok()) reset.push_back(answer.shard);
+      if (!answer.response.ok()) continue;
+      reset.push_back(answer.shard);
+      sum.set_skipped(sum.skipped() + answer.response->skipped());
     }
     const absl::Status error = ErrorOf(answers);
-    if (error.ok() || reset.empty()) return error;
-    return Annotate(error, absl::StrCat("the group was reset only on '", absl::StrJoin(reset, "', '"), "'; repeat the reset for the rest"));
+    if (error.ok()) return sum;
+    if (reset.empty()) return error;
+    const std::string skipped = sum.skipped() == 0 ? "" : absl::StrCat(", which skipped ", sum.skipped(), " messages");
+    return Annotate(error, absl::StrCat("the group was reset only on '", absl::StrJoin(reset, "', '"), "'", skipped, "; repeat the reset for the rest"));
   };
   AskShardsOf<Response>(request.topic(), "ResetGroupOffset", request, timeout_, merge, std::move(done));
 }

@@ -149,7 +149,7 @@ void ProtocolAdminHandler::ResetGroupOffset(common::UnaryCall* call, const pb::R
   if (request->has_topic()) reset.set_topic(WholeName(request->topic()));
   if (!request->has_reset_timestamp()) return Finish(call, errors::BadRequest("the time to reset to is missing"), response);
   *reset.mutable_time() = request->reset_timestamp();
-  view_.ResetGroupOffset(std::move(reset), [call, response](const absl::Status& status) { Finish(call, status, response); });
+  view_.ResetGroupOffset(std::move(reset), [call, response](const auto& done) { Finish(call, done.status(), response); });
 }
 
 void ProtocolAdminHandler::QueryMessage(common::UnaryCall* call, const pb::ListMessageRequest* request, pb::ListMessageResponse* response) {

@@ -30,9 +30,10 @@ class FakeView final : public AdminView {
     if (!error.ok()) return std::move(done)(error);
     std::move(done)(group);
   }
-  void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::DoneStatus done) override {
+  void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest request, index::Done<admin::v1::ResetGroupOffsetResponse> done) override {
     reset = std::move(request);
-    std::move(done)(error);
+    if (!error.ok()) return std::move(done)(error);
+    std::move(done)(admin::v1::ResetGroupOffsetResponse());
   }
   void ListTransactions(admin::v1::ListTransactionsRequest, index::Done<admin::v1::ListTransactionsResponse> done) override { std::move(done)(error); }
   void ResolveTransaction(admin::v1::ResolveTransactionRequest, index::DoneStatus done) override { std::move(done)(error); }

@@ -288,8 +288,20 @@ absl::Status SetSuspended(Session& session, const std::string& name, bool suspen
 struct ResetArguments {
   std::string group, topic, to, time;
   int64_t offset = -1;
-  bool dry_run = false;
+  bool dry_run = false, force = false;
 };
+
+// A time lies behind the queues that are ahead, and before the others. Whoever wants a replay does not mean to skip in those.
+absl::Status CheckReplaySkipsNothing(Session& session, const admin::v1::ResetGroupOffsetRequest& request) {
+  const auto preview = CallInsight(session, &InsightStub::PreviewReset, request);
+  if (absl::IsUnimplemented(preview.status())) return absl::OkStatus();  // a server of the first release
+  if (!preview.ok()) return preview.status();
+  if (preview->again() == 0 || preview->skipped() == 0) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat("this reset would repeat ", preview->again(), " messages, but also skip ", preview->approximate() ? "about " : "",
+                                                    preview->skipped(), " that group '", request.group(), "' has not processed yet; nothing was changed. ",
+                                                    "To skip none, use --time ", TimeText(TimeOf(preview->way_back())), ", or let the group catch up first. ",
+                                                    "To skip them, add --force"));
+}
 
 absl::Status Reset(Session& session, const ResetArguments& arguments, bool json) {
   admin::v1::ResetGroupOffsetRequest request;
@@ -312,12 +324,16 @@ absl::Status Reset(Session& session, const ResetArguments& arguments, bool json)
     return absl::InvalidArgumentError("name the new position with --to earliest|latest, --time TIME or --offset N");
   }
   if (arguments.dry_run) return PrintResetPreview(session, request, json);
+  if (request.has_time() && !arguments.force) {
+    if (absl::Status harmless = CheckReplaySkipsNothing(session, request); !harmless.ok()) return harmless;
+  }
   const auto answer = CallAdmin(session, &AdminService::Stub::ResetGroupOffset, request);
   if (!answer.ok()) return answer.status();
   if (json) {
-    std::cout << ordered_json({{"group", arguments.group}, {"topic", arguments.topic}, {"to", to}, {"result", "reset"}}).dump() << "\n";
+    std::cout << ordered_json({{"group", arguments.group}, {"topic", arguments.topic}, {"to", to}, {"result", "reset"}, {"skipped", answer->skipped()}}).dump() << "\n";
   } else {
     std::cout << "group " << arguments.group << " reset to " << to << " in topic " << arguments.topic << "\n";
+    if (answer->skipped() > 0) std::cout << answer->skipped() << " messages were skipped\n";
   }
   return absl::OkStatus();
 }
@@ -412,6 +428,7 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
   CLI::Option* time = reset->add_option("--time", reset_arguments->time, "To the first message stored at this time (RFC 3339) or this long ago (2h)");
   CLI::Option* offset = reset->add_option("--offset", reset_arguments->offset, "To this offset in every queue")->check(CLI::NonNegativeNumber);
   reset->add_flag("--dry-run", reset_arguments->dry_run, "Only say how many messages would come again, and how many would be skipped");
+  reset->add_flag("--force", reset_arguments->force, "With --time: go ahead even if the reset both repeats some messages and skips others");
   to->excludes(time)->excludes(offset);
   time->excludes(offset);
   reset->callback([&invocation, reset_arguments] {

@@ -306,12 +306,14 @@ void AddTopicCommands(CLI::App& app, Invocation& invocation) {
   CLI::App* update = topic->add_subcommand("update", "Change settings of a topic. The number of queues can only grow. The type can change while it is mixed, or before the first message");
   AddSettings(*update, update_arguments);
   AddReplaceFlag(*update, update_arguments->replace, ", except for the type, the queues and the shards");
-  update->add_flag("--force", update_arguments->force, "With --compact off: go ahead even if the server's retention then removes keys at once");
+  update->add_flag("--force", update_arguments->force,
+                   "Add queues or shards even if an ordered group has a backlog. With --compact off: go ahead even if the server's retention then removes keys at once");
   update->callback([&invocation, update_arguments] {
     invocation.run = [&invocation, update_arguments](Session& session) -> absl::Status {
       admin::v1::UpdateTopicRequest request;
       *request.mutable_topic() = ToProto(*update_arguments);
       request.set_replace(update_arguments->replace);
+      request.set_force(update_arguments->force);
       if (absl::Status safe = update_arguments->force ? absl::OkStatus() : CheckEndOfCompaction(session, request); !safe.ok()) return safe;
       const auto answer = CallAdmin(session, &AdminService::Stub::UpdateTopic, request);
       if (!answer.ok()) return answer.status();

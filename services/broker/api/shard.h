@@ -193,6 +193,7 @@ struct TopicState {
   index::TopicDefinition definition;
   std::vector<QueueState> queues;
   bool has_message_groups = false;  // in some of its messages here
+  std::string behind_in_order;      // one group that reads its queues in order and has a backlog; empty: none does
   uint64_t messages_in = 0, bytes_in = 0;
   std::string waits_for;  // of a topic that moves to other shards: why this one still holds it
   RetentionState retention;
@@ -226,6 +227,8 @@ struct ResetOffset {
   std::optional<int32_t> queue = std::nullopt;  // only this one
   // May refuse the reset for the messages that it would repeat and skip. It is asked in the step in which the reset begins.
   std::function<absl::Status(int64_t again, int64_t skipped)> check = nullptr;
+  // Hears how many messages the reset has skipped, for each queue and before the answer.
+  std::function<void(int64_t messages)> on_skipped = nullptr;
 };
 
 struct ShardStatus {

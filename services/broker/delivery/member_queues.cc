@@ -6,6 +6,7 @@
 #include "absl/container/btree_set.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/unnamed_client.h"
+#include "services/broker/groups/backlog.h"
 #include "services/broker/groups/group_start.h"
 #include "services/common/base/error_fields.h"
 #include "services/common/base/errors.h"
@@ -207,7 +208,7 @@ absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, 
     return NoOffset(group.definition.name, name);
   }
   KeepPlace(*queue);
-  if (loan.fence) loan.fence->Inform(client.client_id, queue->progress.cursor());
+  if (loan.fence) loan.fence->Inform(client.client_id, queue->progress.cursor(), ResetFence::Client::kTakesTheOffset);
   return loan.fetched_to = queue->progress.cursor();
 }
 
@@ -325,8 +326,13 @@ void MemberQueues::Answered(SubscribedQueue& queue, const PullCommand& pull, con
       loan.given_to = std::max(loan.given_to, outcome.next_offset);
     }
   }
-  if (loan.fence && outcome.outside) loan.fence->Inform(client.client_id, outcome.next_offset);
-  if (loan.fence && !outcome.outside) loan.fence->Served(client.client_id, outcome.next_offset);
+  if (loan.fence && outcome.outside) {
+    using enum ResetFence::Client;
+    loan.fence->Inform(client.client_id, outcome.next_offset,
+                       client.remembers_offset ? kTakesTheOffset : kMayKeepItsOwn);
+  } else if (loan.fence) {
+    loan.fence->Served(client.client_id, outcome.next_offset, !outcome.messages.empty());
+  }
   if (loan.client_id != client.client_id || loan.waits) return;
   queue.loan.NoteAnswer(outcome.next_offset);
   if (!outcome.messages.empty()) loan.fetched_to = outcome.messages.back().offset + 1;
@@ -405,6 +411,19 @@ std::optional<MemberQueues::Borrower> MemberQueues::BorrowerOf(const SubscribedQ
 bool MemberQueues::MayNeedOrder(const SubscribedQueue& queue) const {
   return queue.subscription.instance != nullptr ||
          locks_.UntilMs(queue.subscription.group_name(), queue.queue.id) > context_.NowMs();
+}
+
+std::string MemberQueues::BehindInOrder(const Topic& topic) {
+  std::string behind;
+  consumers_.ForEachOfTopic(topic.definition.topic_id, [&](const Subscription& reader) {
+    if (!behind.empty() || !CountsInBacklog(reader)) return;
+    const std::string& group = reader.group_name();
+    const auto is_locked = [&](const Queue* queue) { return locks_.UntilMs(group, queue->id) > context_.NowMs(); };
+    const bool is_in_order = reader.group->definition.order == index::DeliveryOrder::kFifo ||
+                             (members_.Has(group) && std::ranges::any_of(topic.queues, is_locked));
+    if (is_in_order && UnconsumedOf(reader) > 0) behind = group;
+  });
+  return behind;
 }
 
 bool MemberQueues::Lock(Group& group, const QueueName& name, const ClientRef& client) {
@@ -560,12 +579,22 @@ void MemberQueues::Moved(SubscribedQueue& queue) {
   KeepPlace(queue);
   if (!loans_.contains(KeyOf(queue)) && !members_.MayHave(*queue.subscription.group)) return;
   Loan& loan = loans_[KeyOf(queue)];
-  loan.saved = -1;
+  // An old offset lies between the last one that was saved and the end of what was given. If that tells nothing, we
+  // trust only the offset after the first message.
+  const int64_t place = queue.progress.cursor(), saved = std::exchange(loan.saved, -1), end = queue.queue.counters.next;
+  int64_t given_to = loan.given_to < 0 ? end : loan.given_to;
+  for (const auto& [client_id, given] : loan.given_to_member) given_to = std::max(given_to, given.next);
+  loan.fence.emplace(place, ResetFence::Old{saved > place ? saved : place + 2, std::min(given_to, end)});
   loan.chooses = false;
-  loan.fence.emplace(queue.progress.cursor());
-  loan.fence_until_ms = In(GroupMembers::kSilence);
+  loan.fence_until_ms = loan.may_pause_until_ms = In(GroupMembers::kSilence);
   loan.tell_at_ms = In(kPullsPause);
   Note(queue, loan);
+}
+
+ResetFence::Pause MemberQueues::PauseFor(const SubscribedQueue& queue, const PullCommand& pull) const {
+  const auto found = loans_.find(KeyOf(queue));
+  if (found == loans_.end() || !found->second.fence || found->second.may_pause_until_ms <= context_.NowMs()) return {};
+  return found->second.fence->PauseFor(pull.client.client_id, pull.offset);
 }
 
 void MemberQueues::OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted what) {
@@ -616,7 +645,7 @@ absl::Status MemberQueues::CheckFence(const SubscribedQueue& queue, Loan& loan, 
                                       int64_t offset) {
   if (!loan.fence) return absl::OkStatus();
   const std::string& group = queue.subscription.group_name();
-  if (loan.fence->AdmitsSave(offset) || offset == queue.progress.cursor()) {
+  if (loan.fence->AdmitSave(client.client_id, offset) || offset == queue.progress.cursor()) {
     loan.may_retake = !loan.fence->is_followed() && loan.client_id == client.client_id;
     return absl::OkStatus();
   }

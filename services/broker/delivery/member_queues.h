@@ -83,6 +83,8 @@ class MemberQueues {
   std::optional<Borrower> BorrowerOf(const SubscribedQueue& queue) const;
   // Ordered listeners lock their queues. The locks of a broadcast group are not kept, so all its clients count.
   bool MayNeedOrder(const SubscribedQueue& queue) const;
+  // As in TopicState: a group with locked queues or with the order fifo.
+  std::string BehindInOrder(const Topic& topic);
 
   // A member that wants only new messages may get no share of a topic's queues. So its heartbeat already sets the
   // start.
@@ -91,6 +93,8 @@ class MemberQueues {
   void AwaitMembers(const std::string& group);
   // The progress was moved, and not by a member: the members have to follow.
   void Moved(SubscribedQueue& queue);
+  // Where this pull has to end for now, so that the member can show that it follows.
+  ResetFence::Pause PauseFor(const SubscribedQueue& queue, const PullCommand& pull) const;
   // Members keep their offsets when their topic, subscription or group is deleted. In the next one of that name they
   // have to follow, as after Moved(). Only a new group that has the same topic and no chosen start goes on with them.
   enum class Deleted { kTopicOrSubscription, kGroup };
@@ -130,6 +134,7 @@ class MemberQueues {
     int64_t stopped_at = -1;         // where it last left the queue to receivers
     std::optional<ResetFence> fence;
     int64_t fence_until_ms = 0;
+    int64_t may_pause_until_ms = 0;  // an application that saves no offset must get its messages all the same
     int64_t tell_at_ms = INT64_MAX;  // of the reset, if it has not pulled by then
   };
   bool WasGiven(const Loan& loan, const std::string& group, const ClientRef& client, int64_t offset) const;

@@ -20,6 +20,7 @@ namespace {
 constexpr size_t kScan = 256, kLeastScan = 32;
 constexpr int64_t kScanOverMs = 2000;  // beyond the time that a pull may wait
 constexpr int64_t kStopMs = 1000;      // clients pull again at once after an empty answer
+constexpr int64_t kLookForOffsetMs = 500;  // clients save every 5 s
 
 const Filter* KnownFilterOf(const PullCommand& pull) { return pull.filter_is == PullCommand::FilterIs::kUnknown ? nullptr : &pull.filter; }
 
@@ -131,14 +132,7 @@ void Pulls::Read(uint64_t id) {
       hold_backs_.OfPull(DefinitionOf(group, pull.command.group), own == nullptr ? nullptr : &own->subscription, pull.command.client, order);
   if (!verdict.lets_pass()) {
     pull.outcome.next_offset = pull.next;
-    if (verdict.look_again_ms > 0 && !std::exchange(pull.paused, true)) {
-      context_.After(absl::Milliseconds(verdict.look_again_ms), [this, id] {
-        const auto waited = pulls_.find(id);
-        if (waited == pulls_.end()) return;
-        waited->second->paused = false;
-        Read(id);
-      });
-    }
+    if (verdict.look_again_ms > 0) ReadAgainIn(id, verdict.look_again_ms);
     return Park(id);
   }
   const absl::StatusOr<std::vector<index::QueueEntry>> chosen = Choose(pull, queue, own);
@@ -193,7 +187,13 @@ absl::StatusOr<std::vector<index::QueueEntry>> Pulls::Choose(Waiting& pull, cons
   pull.missing_before.clear();
   const bool may_stop = MayHaveToStop(command, own);
   int32_t budget = context_.options.scan_budget;
+  const ResetFence::Pause pause = own == nullptr || command.client.remembers_offset ? ResetFence::Pause() : member_queues_.PauseFor(*own, command);
+  pull.awaits_offset = false;
   for (const index::QueueEntry& entry : entries) {
+    if (entry.offset >= pause.before && (pause.has_messages || !chosen.empty())) {
+      pull.awaits_offset = chosen.empty();
+      break;
+    }
     if (chosen.size() >= static_cast<size_t>(command.max_messages) || budget <= 0) break;
     if (!chosen.empty() && bytes + SizeOfMessage(context_, entry) > max_bytes) break;
     if (own != nullptr) own->progress.NoteGap(std::max(pull.next, queue.counters.min), entry.offset);
@@ -294,6 +294,10 @@ void Pulls::Finish(uint64_t id) {
   pull.outcome.next_offset = pull.next;
   if (!pull.outcome.messages.empty()) return Answer(id);
   if (pull.stopped) return Stop(id, *own);
+  if (pull.awaits_offset) {
+    ReadAgainIn(id, kLookForOffsetMs);
+    return Park(id);
+  }
   const absl::StatusOr<Queue*> queue = FindQueue(context_, pull.command.topic, pull.command.queue);
   if (queue.ok() && pull.next < (*queue)->counters.next) {  // all of this slice was filtered out
     // A client that times out would begin at the same offset again. These clients go on after an empty answer.
@@ -381,6 +385,16 @@ void Pulls::ReadSoon(uint64_t id) {
   if (std::exchange(pulls_.find(id)->second->woken, true)) return;
   if (woken_.empty()) context_.Post([this] { ReadWoken(); });
   woken_.push_back(id);
+}
+
+void Pulls::ReadAgainIn(uint64_t id, int64_t ms) {
+  if (std::exchange(pulls_.find(id)->second->paused, true)) return;
+  context_.After(absl::Milliseconds(ms), [this, id] {
+    const auto waited = pulls_.find(id);
+    if (waited == pulls_.end()) return;
+    waited->second->paused = false;
+    Read(id);
+  });
 }
 
 void Pulls::ReadWoken() {
@@ -573,7 +587,9 @@ absl::Status Pulls::ResetQueue(SubscribedQueue& queue, const std::string& topic,
   if (target.ok() && !ResetLeavesAlone(topic, queue.subscription.topic_name(), queue.progress.cursor(), *target)) {
     TraceSkipped(context_, queue, *target);
     Dismissals dismissed = queue.dismissals;
+    const int64_t skipped = queue.progress.counts().ended[index::Outcome::kSkipped];
     MoveTo(queue, *target);
+    if (reset.on_skipped) reset.on_skipped(std::max<int64_t>(0, queue.progress.counts().ended[index::Outcome::kSkipped] - skipped));
     // Only a reset that names their topic brings dismissed letters back. The one that follows another shard's restore names none.
     if (topic.empty()) {
       dismissed.ApplyTo(queue.progress);

@@ -69,6 +69,7 @@ class Pulls {
     std::vector<int64_t> unwanted;          // offsets in `outcome` that the client will filter out itself
     common::Executor::TimerId timer = 0;
     bool paused = false;   // a timer will read again
+    bool awaits_offset = false;  // after a reset, it has reached the end of ResetFence::Pause
     bool stopped = false;  // at a message for other members: it reads no more
     int64_t missing = 0;   // as PullOutcome::ForArchive's
     std::vector<int64_t> missing_before;  // the same at each message of `outcome`
@@ -78,6 +79,7 @@ class Pulls {
   void Read(uint64_t id);
   // In a later step. Many that wait together take turns with the shard's other work.
   void ReadSoon(uint64_t id);
+  void ReadAgainIn(uint64_t id, int64_t ms);
   void ReadWoken();
   // The entries whose bodies are to be read. Moves `pull.next` behind them.
   absl::StatusOr<std::vector<index::QueueEntry>> Choose(Waiting& pull, const Queue& queue, SubscribedQueue* own);

@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "services/broker/api/chosen_queues.h"
 #include "services/classic/admin/admin_call.h"
 #include "services/classic/base/message_reads.h"
 #include "services/classic/wire/json_body.h"
@@ -109,22 +110,26 @@ auto AnswerDefinition(const Core& core, Reply reply) {
 
 // A message group has its queue by the number of queues, so that can change only while there is none.
 absl::Status CheckGrowth(const Core& core, const TopicDefinition& known, const DescribedTopic& state) {
+  const absl::Status order = broker::CheckKeysKeepTheirOrder(known.name, state.ok() ? state->behind_in_order : "");
+  if (!index::HasMessageGroups(known.type)) return order;
   const std::vector<std::string> holders = index::HoldersOf(known);
   if (holders.size() > 1 || !index::IsHeldBy(known, core.shard_name))
     return errors::BadRequest(absl::StrCat("topic '", known.name, "' is not on shard '", core.shard_name,
                                            "' alone: add its queues with fulmarctl topic update"));
   FULMAR_RETURN_IF_ERROR(state.status());
-  if (!state->has_message_groups) return absl::OkStatus();
+  if (!state->has_message_groups) return order;
   return errors::BadRequest(
       absl::StrCat("topic '", known.name, "' keeps its ", known.queues,
                    " queues, because messages with a sharding key would lose their order; make another topic"));
 }
 
-// The store lets the queues of such a topic grow only with a change of its type, so it is a normal one for a moment.
 void GrowTopic(const Core& core, index::DefinitionStore& definitions, const TopicDefinition& known,
                const TopicDefinition& wanted, Reply reply) {
   auto grow = [&core, &definitions, known, wanted, reply = std::move(reply)](const DescribedTopic& state) mutable {
     if (const absl::Status may = CheckGrowth(core, known, state); !may.ok()) return std::move(reply)(ErrorAnswer(may));
+    if (!index::HasMessageGroups(known.type))
+      return definitions.UpdateTopic(wanted, AnswerDefinition(core, std::move(reply)));
+    // The store lets these queues grow only with a change of the type, so the topic is a normal one for a moment.
     TopicDefinition between = known;
     between.type = TopicType::kNormal;
     auto change = [&definitions, wanted,
@@ -144,8 +149,7 @@ void UpdateTopic(const Core& core, index::DefinitionStore& definitions, const Fi
     if (!wanted.ok()) return std::move(reply)(ErrorAnswer(wanted.status()));
     if (!known.ok()) return definitions.EnsureTopic(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
     if (*wanted == *known) return AnswerOnceTopicIsCurrent(core, known->name, std::move(reply));
-    if (wanted->queues > known->queues && index::HasMessageGroups(known->type))
-      return GrowTopic(core, definitions, *known, *wanted, std::move(reply));
+    if (wanted->queues > known->queues) return GrowTopic(core, definitions, *known, *wanted, std::move(reply));
     definitions.UpdateTopic(*std::move(wanted), AnswerDefinition(core, std::move(reply)));
   };
   definitions.GetTopic(std::string(fields.Text("topic")), OnLoop<FoundTopic>(core.loop, std::move(update)));

@@ -6,7 +6,7 @@ import time
 
 from agent import AgentError, to_message
 from classic_scenarios import CLASSIC_JAVA, PATIENCE, READER, classic_send, sent_by
-from context import check, has_all, ids
+from context import check, has_all, ids, wait_until
 from scenario import CLASSIC, scenario
 
 
@@ -241,6 +241,31 @@ def classic_consumers_follow_a_reset(c):
     check(sorted(ids(seen)) == sorted(2 * ids(sent)), f"{len(seen)} deliveries of 16 messages")
     c.note = f"after {time.monotonic() - began:.1f} s"
     push.stop()
+
+
+@scenario(CLASSIC_JAVA, standalone=True)
+def a_lite_pull_consumer_finishes_its_replay(c):
+    """It fetches the replay at once, and saves its old offset until the application polls again."""
+    topic, group = c.topic(queues=1), c.group()
+    consumer, sent = c.simple(group, topic), send_some(c, c.producer(), topic, 30)
+
+    def lag():
+        return c.cluster.control("group", "describe", group)["lag"]
+
+    def finish():
+        seen = []
+        wait_until(lambda: seen.extend(consumer.receive()) or len(seen) >= 30, "not all messages came", PATIENCE)
+        check(sorted(ids(seen)) == sorted(ids(sent)), f"{len(seen)} deliveries of 30 messages")
+        wait_until(lambda: consumer.receive() or lag() == 0, "the lag stays", PATIENCE)
+
+    finish()
+    c.cluster.control("group", "reset-offset", group, "--topic", topic, "--to", "earliest")
+    two_saves_later = time.monotonic() + 11
+    while time.monotonic() < two_saves_later:
+        check(lag() == 30, "the replay counts as done, although the application has got nothing of it")
+        time.sleep(1)
+    finish()
+    consumer.stop()
 
 
 @scenario(CLASSIC_JAVA, standalone=True)

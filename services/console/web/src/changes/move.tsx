@@ -159,7 +159,8 @@ export function MoveForm({ group, topics }: { group: string; topics: string[] })
       </Outcome>
     );
   }
-  const position = target.time ? ["--time", target.time] : ["--to", target.preset];
+  const force = preview.data?.again && preview.data.skipped ? ["--force"] : [];
+  const position = target.time ? ["--time", target.time, ...force] : ["--to", target.preset];
   const choices = topics.length > 1 ? [...topics, { value: ALL, label: t.move.allTopics }] : topics;
   return (
     <Confirm

@@ -1,0 +1,177 @@
+"""A replay repeats all that it promises, and a reset says what it skips."""
+
+import datetime
+import re
+import time
+
+import classic_consumer as classic
+from channel_operations import lags, take, with_topic
+from classic_consumer import Consumer, Member
+from classic_groups import fill, offsets, reset, restart, rows, topic_with
+from classic_port import SUCCESS
+from harness import case, check, same, until
+from shards import Shards
+
+CONFLICT = 4
+RESET = ("group", "reset-offset", "g", "--topic", "t")
+
+
+def fetch_ahead(member, offset):
+    """Pulls as a lite pull consumer's thread does, until nothing comes. Returns the offsets of the messages."""
+    got = []
+    while (pulled := member.pull("t", offset, most=10)).code != classic.NOTHING_NEW:
+        check(pulled.code in (SUCCESS, classic.MOVED, classic.PULL_AGAIN), pulled)
+        got, offset = got + offsets(pulled.messages), pulled.next
+    return got
+
+
+def replaying(server, count=50):
+    """A lite pull consumer that has finished all messages, and whose group is then moved to the beginning."""
+    topic_with(server, count)
+    member = Member(server, "g", ["t"], lite=True)
+    member.consume(count)
+    reset(server, "earliest")
+    return member
+
+
+def now():
+    """A time after all messages so far, and before the next ones."""
+    time.sleep(0.01)  # store times are whole milliseconds
+    moment = datetime.datetime.now(datetime.UTC).isoformat()
+    time.sleep(0.01)
+    return moment
+
+
+@case("replays: the old offset of a consumer that fetches ahead does not end its replay", gate=True)
+def _(context):
+    server = context.server()
+    member = replaying(server)
+    fetch_ahead(member, 50)
+
+    member.save("t", 50)
+    same(rows(server, "lag"), [50], "after the old offset")
+    same(member.save("t", 10), (SUCCESS, ""), "an offset of the replay")
+    member.leave()
+
+    same(offsets(Member(server, "g", ["t"], "c2", lite=True).consume(40)), list(range(10, 50)), "its successor")
+    same(rows(server, "lag"), [0])
+
+
+@case("replays: a quick consumer gets its last message once it has saved an offset of the replay")
+def _(context):
+    server = context.server()
+    member = replaying(server)
+    same(fetch_ahead(member, 50), list(range(49)))
+
+    member.start_pull("t", 49, wait_ms=20_000)
+    member.save("t", 49)
+
+    same(offsets(member.pulled(49, requests_since=1).messages), [49], "the pull that waited")
+    same(member.save("t", 50), (SUCCESS, ""))
+    same(rows(server, "lag"), [0])
+
+
+@case("replays: offsets of messages that were fetched before the reset do not count for the replay")
+def _(context):
+    server = context.server()
+    topic_with(server, 50)
+    member = Member(server, "g", ["t"], lite=True)
+    member.poll(most=2)
+    fetch_ahead(member, 2)
+    reset(server, "earliest")
+    fetch_ahead(member, 50)
+
+    for offset in (2, 20, 50):
+        member.save("t", offset)
+        same(rows(server, "cursor"), [0], f"after the old offset {offset}")
+
+
+@case("replays: a replay of one message is not ended by the old offset, but by a newer one")
+def _(context):
+    server = context.server()
+    member = replaying(server, count=1)
+    same(fetch_ahead(member, 1), [0])
+
+    member.save("t", 1)
+    same(rows(server, "lag"), [1])
+    fill(server, 1)
+    same(fetch_ahead(member, 1), [1])
+    member.save("t", 2)
+    same(rows(server, "lag"), [0])
+
+
+@case("replays: the old offset of another member does not count for the one that replays")
+def _(context):
+    for lite in (False, True):
+        server = context.server()
+        topic_with(server, 20)
+        earlier = Member(server, "g", ["t"], lite=lite)
+        earlier.consume(20)
+        reset(server, "earliest")
+        later = Consumer(server, "g", ["t"], "c0", lite=lite).heartbeat()
+        same(fetch_ahead(later, later.take("t")), list(range(20)))
+
+        earlier.save("t", 20)
+        same(rows(server, "lag"), [20])
+        later.save("t", 20)
+        same(rows(server, "lag"), [0])
+
+
+@case("replays: an old offset does not count after a restart of the server either")
+def _(context):
+    server = context.server()
+    replaying(server)
+    restart(server)
+    member = Consumer(server, "g", ["t"], lite=True).heartbeat()
+    same(fetch_ahead(member, 50), [0])
+
+    member.save("t", 50)
+    same(rows(server, "lag"), [50])
+    member.save("t", 1)
+    same(fetch_ahead(member, 1), list(range(1, 50)))
+
+
+@case("replays: a reset says how many messages it has skipped, on all shards together", gate=True)
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--queues", 2)
+    shards.ctl("group", "create", "g")
+    shards.ctl("send", "t", "--lines", stdin="".join(f"{number}\n" for number in range(12)))
+    same(len(shards.json("receive", "t", "--group", "g", "--ack", "--max", 5, "--wait", "20s")), 5)
+
+    check("\n7 messages were skipped" in shards.ctl(*RESET, "--to", "latest"), "it does not say the number")
+    same(shards.json(*RESET, "--to", "earliest")["skipped"], 0)
+    same(shards.json(*RESET, "--time", now())["skipped"], 12)
+
+
+@case("replays: going back to a time does not skip in queues that are further behind, unless it is forced", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 3, queues=2)
+    fill(server, 4, queue=1)
+    between = now()
+    fill(server, 2)
+    member = Consumer(server, "g", ["t"], start=classic.FIRST).heartbeat()
+    member.save("t", fetch_ahead(member, member.take("t"))[-1] + 1)
+    same(rows(server, "lag"), [0, 4])
+
+    said = server.ctl(*RESET, "--time", between, status=CONFLICT)
+
+    check("repeat 2 messages, but also skip 4" in said and "--force" in said, said)
+    same(rows(server, "lag"), [0, 4])
+    same(server.json(*RESET, "--time", re.search(r"--time (\S+),", said)[1])["skipped"], 0, "the time that it offers")
+    same(server.json(*RESET, "--time", between, "--force")["skipped"], 4)
+    same(rows(server, "lag"), [2, 0])
+
+
+@case("replays: going back to a time does not skip what a channel without a reader holds")
+def _(context):
+    server = with_topic(context.server(), {"offline": 3, "online": 3}, "--queues=1")
+    between = now()
+    server.ctl("send", "t", "--lines", "--channel=online", stdin="".join(f"{number}\n" for number in range(9)))
+    take(server, "online", 12)
+    until(lambda: server.json("group", "describe", "g")["lag"] == 0, 20, "the group has no lag")
+
+    server.ctl(*RESET, "--time", between, status=CONFLICT)
+
+    same(lags(server), {"offline": 3, "online": 0})
