@@ -21,22 +21,49 @@ CHART = "helm/fulmar/"
 MENTION = re.compile(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 # As in: see "Larger volumes" in the chart's UPGRADING.md
 CHART_SECTION = re.compile(r"""\\?"([A-Z][\w ]+)\\?" in (?:the chart's )?([A-Z]+\.md)""")
-# Programs and charts that users already have send them to these pages.
+# Programs and charts that users already have send them to these pages and headings.
 RELEASED = [
-    f"docs/{name}.md"
-    for name in [
-        "alerts",
-        "archive",
-        "console",
-        "cpp-client",
-        "grpcurl",
-        "http-api",
-        "ledger",
-        "operations",
-        "performance",
-        "security",
-        "sql-filters",
-    ]
+    "docs/alerts.md#fulmarstalled",
+    "docs/architecture.md#threads",
+    "docs/archive.md#messages-that-the-database-rejects",
+    "docs/archive.md#watching-it",
+    "docs/backup.md#a-topic-that-was-deleted-by-mistake",
+    "docs/backup.md#after-a-restore",
+    "docs/backup.md#make-a-backup",
+    "docs/backup.md#when-a-backup-fails",
+    "docs/classic-sends.md#delays",
+    "docs/clients.md",
+    "docs/console.md",
+    "docs/cpp-client.md",
+    "docs/deleting.md",
+    "docs/deploy.md",
+    "docs/formats.md",
+    "docs/grpcurl.md",
+    "docs/http-api.md",
+    "docs/http-messages.md",
+    "docs/ledger.md",
+    "docs/losses.md",
+    "docs/lost-majority.md#a-replica-that-has-forgotten-entries",
+    "docs/lost-majority.md#when-a-replica-has-what-the-others-lost",
+    "docs/metrics.md",
+    "docs/on-call.md#clients-are-refused",
+    "docs/on-call.md#transactions-stay-open",
+    "docs/operations.md",
+    "docs/performance.md",
+    "docs/repair.md#a-topic-with-two-ids",
+    "docs/repair.md#replace-a-node",
+    "docs/scaling.md#a-shard-that-is-gone-for-good",
+    "docs/security.md",
+    "docs/shell.md",
+    "docs/sql-filters.md",
+    "docs/status-codes.md",
+    "docs/storage.md#watermarks",
+    "docs/storage.md#when-the-storage-fails",
+    "docs/stream.md",
+    "docs/subscriptions.md#the-balance",
+    "docs/tokens.md#keys",
+    "docs/transactions.md#parked",
+    "docs/zones.md#move-a-replica",
 ]
 
 anchors_of = functools.cache(pages.anchors_of)
@@ -67,7 +94,11 @@ def links_in_source(root, name):
 def check(root, names, released=()):
     """Returns the number of links, and a line for each that is broken."""
     count = 0
-    broken = [f"{page} is gone, but released versions name it" for page in released if not (root / page).exists()]
+    broken = [
+        f"{link} is gone, but released versions name it"
+        for link in released
+        if problem_of(root / link.partition("#")[0], link.partition("#")[2])
+    ]
     for name in names:
         for link in pages.links_of(root / name) if name.endswith(".md") else links_in_source(root, name):
             count += 1
@@ -100,8 +131,8 @@ def self_test():
         for name, text in (good | bad).items():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
             (root / name).write_text(text)
-        _, broken = check(root, good | bad, ["docs/a.md", "docs/moved.md"])
-    assert [re.split("[: ]", line)[0] for line in broken] == ["docs/moved.md", *bad], broken
+        _, broken = check(root, good | bad, ["docs/a.md", "docs/a.md#old", "docs/moved.md", "docs/a.md#moved"])
+    assert [re.split("[: ]", line)[0] for line in broken] == ["docs/moved.md", "docs/a.md#moved", *bad], broken
     print(f"{len(broken)} kinds of broken links are found")
     return 0
 
