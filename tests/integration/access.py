@@ -202,10 +202,10 @@ def _(context):
     same([shard["name"] for shard in registry.cluster(*operator)["shards"]], ["shard-0"], "the shards")
 
 
-@case("docs/rights.md has the table of rights that the server uses", gate=True)
+@case("docs/security.md has the table of rights that the server uses", gate=True)
 def _(context):
     wanted = context.fulmar("config", "--rights")
-    check(wanted in (ROOT / "docs" / "rights.md").read_text(), "docs/rights.md needs this table:\n" + wanted)
+    check(wanted in (ROOT / "docs" / "security.md").read_text(), "docs/security.md needs this table:\n" + wanted)
 
 
 @case("a server that is told to end goes on for server.shutdown_delay, not ready, and a second signal ends that")

@@ -1,4 +1,4 @@
-"""Each row of the table in docs/rocketmq-fields.md is tried on a running server."""
+"""Each row of the table in docs/from-rocketmq.md#properties-and-fields is tried on a running server."""
 
 import base64
 import datetime
@@ -25,7 +25,7 @@ _numbers = itertools.count()
 
 
 def rows():
-    page = (ROOT / "docs/rocketmq-fields.md").read_text()
+    page = (ROOT / "docs/from-rocketmq.md").read_text().split("\n## Properties and fields\n")[1]
     cells = re.findall(r"(?m)^\| ([^|]+) \| (`[^|]+) \| ([a-z ]+) \|", page)
     return [(of, re.findall(r"`([^`]+)`", names), verdict) for of, names, verdict in cells]
 

@@ -12,7 +12,7 @@ ROWS = [row for section in SECTIONS for row in section]
 PATH = ROOT / "docs" / "promises.md"
 HEAD = """# Promises to every kind of consumer
 
-What each kind of message, [setting](settings.md) and command means for each kind of consumer. **yes**: the promise holds. **limit**: the client
+What each kind of message, [setting](topics.md) and command means for each kind of consumer. **yes**: the promise holds. **limit**: the client
 itself cannot keep it. **refused**: the command fails and says why. Numbers refer to the [notes](#notes).
 
 This page is made from [tests](../tests/promise_table/README.md), which try the cells at the level of the protocols and with real clients.

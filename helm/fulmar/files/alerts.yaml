@@ -287,7 +287,7 @@ groups:
           summary: "A topic or group was set aside, with data that nobody has asked to delete"
           description: >-
             Another one has taken its name, or a shard has accepted messages for it after its deletion. No consumer gets these.
-            `fulmarctl cluster status` names it, with the commands that bring it back or purge it. See docs/deleting.md.
+            `fulmarctl cluster status` names it, with the commands that bring it back or purge it. See docs/topics.md#delete-and-bring-back.
       # One replica of a log is backed up, so the newest of all counts. 0 means that no backup was ever made.
       - alert: FulmarBackupOld
         # A replica that starts with an empty folder has forgotten its backups. A shard that was removed needs none.
@@ -399,7 +399,7 @@ groups:
           summary: "The brokers have {{ $value }} different tables of delay levels"
           description: >-
             A message waits as long as the broker that takes it says, so some come too early. Give all brokers the same `broker.delay.levels`.
-            See docs/classic-sends.md#delays.
+            See docs/from-rocketmq.md#delays.
       - alert: FulmarFewDescriptors
         expr: process_open_fds / process_max_fds > 0.8 and on (instance) fulmar_grpc_connections
         for: 5m
