@@ -14,7 +14,7 @@ from report import Skip
 from scenario import scenario
 from traffic import Traffic
 
-SLOWEST = 10  # seconds; the figures of quiet machines are in docs/availability.md
+SLOWEST = 10  # seconds; the figures of quiet machines are in docs/guarantees.md#when-a-server-fails
 LONG_POLL = 10
 ROUND_SECONDS = 40
 MOVE_SECONDS = 120  # the old shard takes messages for 35 s after the definition has changed

@@ -1,5 +1,5 @@
 """All that happens to a cluster over the years, one thing after the other, under an official client. The table of
-docs/availability.md comes from here."""
+docs/guarantees.md#when-a-server-fails comes from here."""
 
 import contextlib
 import dataclasses
