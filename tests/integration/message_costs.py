@@ -1,4 +1,4 @@
-"""The packets and system calls of a single send through a gateway to three replicas (docs/performance.md)."""
+"""The packets and system calls of a single send through a gateway to three replicas (tools/bench/FIGURES.md)."""
 
 import bisect
 import collections
