@@ -15,7 +15,7 @@ ROWS = Section("Messages")
 
 @ROWS.row("send", "topic --type normal", "send --key", "send --property")
 def plain(c):
-    """A message arrives once, with its body, tag, keys and properties."""
+    """A message arrives with its body, tag, keys and properties, and only once if nothing fails."""
     c.start()
     c.probe()
     c.send("a", "b", TAGS="red", KEYS="k1 k2", colour="blau")
