@@ -171,7 +171,7 @@ def go_on_from(site, traffic, shard, first):
 
 
 def lose_one_disk(site, traffic):
-    """docs/operations.md, "Replace a node"."""
+    """docs/repair.md, "Replace a node"."""
     leader = site.await_level("a")[0]
     lose_disks([leader])
     traffic.await_more("a", 5)
@@ -195,7 +195,7 @@ def lose_a_majority(site, traffic):
 
 
 def lose_a_shard(site, traffic):
-    """docs/storage.md, "Restore a shard from the bucket". The last uploads never arrive."""
+    """docs/restore.md, "Restore a shard from the bucket". The last uploads never arrive."""
     safe, brokers = len(traffic.stored["b"]), site.shards["b"]
     has_last = functools.cache(lambda piece: traffic.stored["b"][safe - 1].encode() in piece.read_bytes())
     patiently(lambda: any(map(has_last, site.objects.find("live/b/", ".piece"))), "the bucket has these messages")

@@ -16,6 +16,7 @@ not_in_nav: |
   !/docs/*.md
   /docs/deleting.md
   /docs/classic-sends.md
+  /docs/losses.md
 validation:
   omitted_files: warn
   absolute_links: warn

@@ -1,6 +1,6 @@
-# Alert rules for Prometheus. After a change, run tools/manual/write-alerts, which makes docs/alerts.md from them.
+# Alert rules for Prometheus. After a change, run tools/manual/write-alerts, which makes docs/alerts.md from them. A new alert needs a row in docs/operations.md.
 # Annotations: `summary` says what has happened, and `description` what to do. `impact` marks the alerts to look at first, and `details` is Markdown that is too long for a notification.
-# The rules tell shards apart by the label `job`: with the Prometheus operator each has its own; in a configuration of your own, give each shard and the offset service one.
+# The rules tell shards apart by the label `job`: with the Prometheus operator each has its own; in a configuration of your own, give each shard and the offset service one, or all peers the same.
 # A rule for something that is gone compares with the last six hours, so it ends by itself six hours after something was removed on purpose.
 groups:
   - name: fulmar
@@ -15,9 +15,8 @@ groups:
         annotations:
           summary: "No broker of {{ $labels.job }} accepts or delivers messages"
           description: >-
-            If a majority of its replicas is down, start one of them again. Otherwise, `curl HOST:9464/healthz` and the log event `not_serving` give
-            the reason. The broker may still be reading its log after a start, have no disk space, or have a damaged index, for which the text names
-            the command.
+            A majority of its replicas may be down. Or the broker is still reading its log after a start, has no disk space, or has a damaged index.
+            `fulmarctl cluster status` names the cause. See docs/repair.md#a-shard-or-the-offset-service-does-not-serve.
           impact: "Clients are affected now"
       - alert: FulmarOffsetServiceDown
         expr: |
@@ -29,8 +28,9 @@ groups:
         annotations:
           summary: "The offset service {{ $labels.job }} has no leader"
           description: >-
-            A majority of its replicas is down, so start one of them again. Until then, messages still flow, but nobody can create or change topics
-            and groups, and a shard that needs a new leader cannot start to serve.
+            A majority of its replicas is down, so start one of them again. Until then, messages still flow, but nobody can create or change topics and
+            groups. If a shard gets a new leader meanwhile, that leader stores sends, but delivers nothing. See
+            docs/repair.md#a-shard-or-the-offset-service-does-not-serve.
           impact: "Clients are affected now"
       - alert: FulmarNoRegistry
         expr: |
@@ -78,8 +78,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} could not write or read its log ({{ $labels.log }}) and accepts nothing until it is restarted"
           description: >-
-            A write failed, so it is unknown what the disk holds, or a leader could not read an entry that no majority has yet. Check the kernel's log
-            and the disk, then restart the server. It continues with everything that is whole. Nothing that was acknowledged is lost.
+            A write failed, so it is unknown what the disk holds, or a leader could not read an entry that no majority has yet. Nothing that was
+            acknowledged is lost. Check the disk, and then restart the server. See docs/repair.md#a-failing-disk.
           impact: "Clients are affected now"
       - alert: FulmarLogDamaged
         expr: fulmar_log_damaged == 1
@@ -87,9 +87,9 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} has damaged parts of the log ({{ $labels.log }})"
           description: >-
-            The disk is failing, so check it. The log event `log_damaged` names the file and the byte. A server with other replicas repairs itself: it
-            waits until they can do without it, leaves them, exits with an error, and gets a fresh copy after its restart. A server without replicas
-            has the only copy. It delivers all other messages, and the damaged ones stay until the retention deletes them.
+            The disk is failing, so check it. The log event `log_damaged` names the file and the byte. A server with other replicas repairs itself. A
+            server without replicas has the only copy. It delivers all other messages, and the damaged ones stay until the retention deletes them. See
+            docs/repair.md#a-failing-disk.
       - alert: FulmarShardFull
         expr: fulmar_replication_disk_full{log="broker"} == 1 and on (namespace, job, instance) fulmar_log_sends_refused{log="broker"} == 1
         labels: {severity: critical}
@@ -97,8 +97,8 @@ groups:
           summary: "{{ $labels.job }} refuses new messages, because the disk of replica {{ $labels.peer }} is full"
           description: >-
             The leader's disk is full, or so many others are that no majority can store messages. Deliveries and acknowledgements go on, because each
-            replica keeps a reserve for them. `fulmarctl shard list` shows the free space of every replica. Make the volume larger, or
-            give up a topic's oldest messages with `fulmarctl topic update TOPIC --retention-bytes SIZE`. Sends resume by themselves once there is room.
+            replica keeps a reserve for them. Make the volume larger, or give up a topic's oldest messages with `fulmarctl topic update TOPIC
+            --retention-bytes SIZE`. Sends resume by themselves once there is room. See docs/repair.md#a-full-disk.
           impact: "Clients are affected now"
       - alert: FulmarDiskFull
         expr: fulmar_log_space_exhausted == 1
@@ -107,8 +107,7 @@ groups:
           summary: "The disk of {{ $labels.instance }} is full"
           description: >-
             This replica stores no more messages, and keeps what is left for acknowledgements. Clients notice nothing while its leader and a majority
-            have space; otherwise, FulmarShardFull fires too. Make the volume larger, or `broker.retention.time` shorter. The replica then catches up
-            by itself.
+            have space; otherwise, FulmarShardFull fires too. Make room, and the replica catches up by itself. See docs/repair.md#a-full-disk.
           impact: "One more failure would affect clients"
       - alert: FulmarDiskFillingUp
         expr: |
@@ -119,8 +118,8 @@ groups:
         annotations:
           summary: "The volume {{ $labels.persistentvolumeclaim }} has only {{ $value | humanizePercentage }} of its space left"
           description: >-
-            When it is full, sends are refused. Make it larger (helm/fulmar/UPGRADING.md#larger-volumes), or lower `broker.retention.bytes` or
-            `broker.retention.time`. This rule needs the metrics of the kubelet, so it works only in Kubernetes.
+            When it is full, sends are refused, so make room now. This rule needs the metrics of the kubelet, so it works only in Kubernetes. See
+            docs/repair.md#a-full-disk.
           impact: "One more failure would affect clients"
       - alert: FulmarDiskLow
         expr: fulmar_log_space_low == 1
@@ -129,8 +128,8 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} has less free space than broker.disk.warn_bytes"
           description: >-
-            Nothing is refused yet. Sends will be when the disk has less than `broker.disk.refuse_bytes`, or is full. Make it larger, or lower
-            `broker.retention.bytes` or `broker.retention.time`. See docs/storage.md#watermarks.
+            Nothing is refused yet. Sends will be when the disk has less than `broker.disk.refuse_bytes`, or is full. So make room now. See
+            docs/repair.md#a-full-disk.
           impact: "One more failure would affect clients"
       - alert: FulmarObjectStorageFails
         expr: fulmar_tier_failing == 1 or increase(fulmar_tier_read_failures_total[3m]) > 0
@@ -171,7 +170,7 @@ groups:
           summary: "The index of {{ $labels.instance }} cannot be written"
           description: >-
             RocksDB, which stores the index, refuses writes, usually because the disk is full. The log still has everything, and the index recovers by
-            itself. If it does not, stop the server and run `fulmar index rebuild` with its configuration.
+            itself. If it does not, rebuild it. See docs/repair.md#rebuild-an-index.
       - alert: FulmarUnreadableMessages
         expr: increase(fulmar_broker_unreadable_messages_total[10m]) > 0
         labels: {severity: critical}
@@ -179,7 +178,7 @@ groups:
           summary: "{{ $labels.instance }} cannot read some of the messages that it stored"
           description: >-
             Usually the disk is damaged. The log event `message_unreadable` names the place. Other messages are still delivered, and the server tries
-            the affected ones again every minute. Restore them from a copy, or move the group past them with `fulmarctl group reset-offset`.
+            the affected ones again every minute. See docs/repair.md#a-failing-disk.
       # The counters of a group appear with its first loss, which increase() alone does not see.
       - alert: FulmarMessagesLostByRetention
         expr: increase(fulmar_broker_lost_by_retention_total[15m]) > 0 or (fulmar_broker_lost_by_retention_total > 0 unless fulmar_broker_lost_by_retention_total offset 15m)
@@ -187,8 +186,8 @@ groups:
         annotations:
           summary: "Messages of {{ $labels.topic }} were deleted before group {{ $labels.group }} had consumed them"
           description: >-
-            The messages reached their maximum age, or the log its maximum size. Make the consumers faster or the retention longer. If nobody needs
-            the group any more, delete it.
+            The messages reached their maximum age, or the log its maximum size. Make the consumers faster or the retention longer. See
+            docs/on-call.md#a-group-loses-messages.
       - alert: FulmarFileRefused
         expr: fulmar_security_file_refused == 1
         for: 2m
@@ -269,7 +268,7 @@ groups:
           summary: "A shard or the offset service has gone on without data that it had acknowledged"
           description: >-
             It was started with an empty folder, or with an older copy of its own. `fulmarctl cluster status` names it. Start it with the right folder,
-            restore its backup, or run `fulmarctl shard accept-loss`. See docs/losses.md.
+            restore its backup, or run `fulmarctl shard accept-loss`. See docs/restore.md#a-log-that-has-lost-data-says-so.
       - alert: FulmarOffsetServiceRecovering
         expr: fulmar_offset_awaited_shards > 0
         for: 2m
@@ -278,7 +277,7 @@ groups:
           summary: "Topics and groups cannot be made or changed, because the offset service waits for a shard"
           description: >-
             The service has lost data, and changes nothing until every shard has reported what it knows. `fulmarctl cluster status` names the shard.
-            Start it, or give it up with `fulmarctl shard accept-loss`. See docs/losses.md.
+            Start it, or stop waiting for it with `fulmarctl shard accept-loss`. See docs/restore.md#stop-waiting-for-a-shard.
       - alert: FulmarSetAside
         expr: fulmar_offset_set_aside > 0
         for: 2m
@@ -287,7 +286,7 @@ groups:
           summary: "A topic or group was set aside, with data that nobody has asked to delete"
           description: >-
             Another one has taken its name, or a shard has accepted messages for it after its deletion. No consumer gets these.
-            `fulmarctl cluster status` names it, with the commands that bring it back or purge it. See docs/topics.md#delete-and-bring-back.
+            `fulmarctl cluster status` names it, with the commands that bring it back or purge it. See docs/topics.md#what-is-set-aside.
       # One replica of a log is backed up, so the newest of all counts. 0 means that no backup was ever made.
       - alert: FulmarBackupOld
         # A replica that starts with an empty folder has forgotten its backups. A shard that was removed needs none.
@@ -322,7 +321,7 @@ groups:
           summary: "{{ $labels.job }} was restored, and its retention still removes nothing"
           description: >-
             After a restore, a shard keeps all messages until an operator agrees, so its disk fills up. Let the consumers catch up or raise the
-            limits, and then run `fulmarctl cluster resume-retention` (docs/backup.md#after-a-restore).
+            limits, and then run `fulmarctl cluster resume-retention` (docs/restore.md#after-a-restore).
       - alert: FulmarSendsRefused
         expr: sum by (instance) (rate(fulmar_broker_sends_refused_total[5m])) > 0
         for: 5m
@@ -356,9 +355,8 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} will never get some messages of {{ $labels.topic }}"
           description: >-
-            A full topic has dropped messages that this group had not consumed, or a client of a broadcast group has failed in all its attempts.
-            `fulmarctl group describe GROUP` shows how many in the balance (docs/subscriptions.md#the-balance). Add consumers, or raise the topic's
-            capacity.
+            A full topic has dropped messages that this group had not consumed, or a client of a broadcast group has failed in all its attempts. See
+            docs/on-call.md#a-group-loses-messages.
       - alert: FulmarBalanceIsOff
         expr: increase(fulmar_broker_unexplained_messages_total[1h]) > 0 or (fulmar_broker_unexplained_messages_total > 0 unless fulmar_broker_unexplained_messages_total offset 1h)
         labels: {severity: critical}
