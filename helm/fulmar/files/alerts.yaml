@@ -1,6 +1,7 @@
 # Alert rules for Prometheus. After a change, run tools/manual/write-alerts, which makes docs/alerts.md from them. A new alert needs a row in docs/operations.md.
 # Annotations: `summary` says what has happened, and `description` what to do. `impact` marks the alerts to look at first, and `details` is Markdown that is too long for a notification.
-# The rules tell shards apart by the label `job`: with the Prometheus operator each has its own; in a configuration of your own, give each shard and the offset service one, or all peers the same.
+# The rules tell shards apart by the label `job`: with the Prometheus operator each has its own.
+# In a configuration of your own, give each shard and the offset service one, or all peers the same.
 # A rule for something that is gone compares with the last six hours, so it ends by itself six hours after something was removed on purpose.
 groups:
   - name: fulmar
