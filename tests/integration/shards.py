@@ -129,7 +129,7 @@ def _(context):
 
 @case("a shard is drained: it takes nothing new, is consumed to its end, and can go")
 def _(context):
-    shards = Shards(context, "a", "b")
+    shards = Shards(context, "a", "b", registry_flags=["--server.loops=1"])  # Each loop takes the shards in a turn of its own.
     for topic in ("orders", "payments"):
         shards.ctl("topic", "create", topic)
     shards.ctl("topic", "create", "ordered", "--type", "fifo", "--shards", "a")
