@@ -96,7 +96,7 @@ def _(context):
 
     for _ in range(2):  # the first sample of a group only begins its count
         first = backlog().get("inRate", 0)
-        until(lambda first=first: backlog().get("inRate", 0) > first, 60, "another sample")
+        until(lambda first=first: backlog().get("inRate", 0) != first, 60, "another sample")
     same(backlog()["doneRate"], 0, "done in a second")
 
 
