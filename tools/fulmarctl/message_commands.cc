@@ -13,6 +13,7 @@
 #include "absl/time/clock.h"
 #include "services/client/protocol/v2_convert.h"
 #include "services/common/base/status.h"
+#include "services/v2/doctor_id.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/message_input.h"
 #include "tools/fulmarctl/message_output.h"
@@ -291,7 +292,7 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
   send->callback([&invocation, send_arguments, body] {
     send_arguments->has_body = body->count() > 0;
     // A dedup window knows a repeated send by its client and its id, and here another process repeats it.
-    if (!send_arguments->id.empty() || send_arguments->keep_ids) invocation.session.client_id = "fulmarctl@given-ids";
+    if (!send_arguments->id.empty() || send_arguments->keep_ids) invocation.session.client_id = v2edge::kGivenIdsClient;
     invocation.run = [&invocation, send_arguments](Session& session) { return Send(session, *send_arguments, invocation.json); };
   });
 

@@ -29,6 +29,8 @@ struct ClientRef {
   bool by_stream = false;
   // Classic: this call's offset is what the library remembers, perhaps of a deleted topic. No application chose it.
   bool remembers_offset = false;
+  // No library makes the ids of its messages, whatever they look like.
+  bool chooses_ids = false;
   // A guest is an operator's tool. It gets messages of a group, but its filter is not one of the group's
   // (GroupFilters).
   enum class Guest : uint8_t { kNo, kLooks, kConsumes };

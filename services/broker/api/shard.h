@@ -94,6 +94,7 @@ struct EndTransactionCommand {
   std::string topic, transaction_id;
   Resolution resolution = Resolution::kUnknown;
   std::optional<HalfByNumber> by_number;  // instead of the topic; `transaction_id` then holds the id of the message
+  bool may_be_answer = true;              // to a question of the shard. False: the application has decided
 };
 
 struct ReceiveCommand {

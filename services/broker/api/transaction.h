@@ -20,8 +20,6 @@ enum class Resolution : uint8_t { kUnknown = 0, kCommit = 1, kRollback = 2, kChe
 // How classic clients name a half message: without its topic, and without a transaction id.
 struct HalfByNumber {
   int64_t number = 0;
-  std::string producer_group;
-  bool was_asked = false;  // the client answers a question of the shard
   std::function<absl::Status(const std::string& topic)> check_topic;  // whether the client may send there; runs on the shard executor
 };
 

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "services/v2/client_traits.h"
+#include "services/v2/doctor_id.h"
 
 namespace fulmar::broker {
 
@@ -15,6 +16,7 @@ ClientRef ClientOf(const v2edge::CallInfo& call) {
           .may_lack_stream = traits.may_lack_stream,
           .pauses_after_errors = traits.pauses_after_errors,
           .nonce = call.nonce,
+          .chooses_ids = call.language == "JSON" || call.client_id == v2edge::kGivenIdsClient,
           .guest = guest,
           .quota = call.caller.quota()};
 }

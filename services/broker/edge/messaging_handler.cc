@@ -309,6 +309,8 @@ void MessagingHandler::EndTransaction(common::UnaryCall* unary, const pb::EndTra
   const auto reply = ReplyTo(unary, response, "EndTransaction");
   const CallInfo call = CallInfoOf(unary->context());
   EndTransactionCommand command{.client = ClientOf(call), .topic = WholeName(request->topic(), call), .transaction_id = request->transaction_id()};
+  // The libraries for Go, C++ and C# name no source. A caller that is no library names no language either.
+  command.may_be_answer = request->source() == pb::SOURCE_SERVER_CHECK || (request->source() != pb::SOURCE_CLIENT && !call.language.empty());
   absl::Status status = CheckProducer(call, command.topic);
   if (status.ok() && IsBlank(command.transaction_id)) status = errors::InvalidTransactionId("the transaction id is missing");
   switch (request->resolution()) {

@@ -63,10 +63,7 @@ void Transactions::EndByNumber(const EndTransactionCommand& command, DoneStatus 
   if (topic == nullptr) return std::move(done)(errors::InvalidTransactionId(absl::StrCat(name, " is not known, or ended long ago")));
   if (absl::Status allowed = half.check_topic(topic->definition.name); !allowed.ok()) return std::move(done)(std::move(allowed));
   if (command.resolution == Resolution::kUnknown) return std::move(done)(absl::OkStatus());
-  // A connection has its client's id only from its first heartbeat on. But only the sender knows the number without being asked.
-  const uint64_t group = context_.state.held().ChoiceOf(half.number, *state).producer_group;
-  const bool is_sender = !half.was_asked && group != 0 && group == ClientHash(half.producer_group);
-  auto settle = [this, number = half.number, name, client = is_sender ? 0 : ClientHash(command.client.client_id), resolution = command.resolution,
+  auto settle = [this, number = half.number, name, client = command.may_be_answer ? ClientHash(command.client.client_id) : 0, resolution = command.resolution,
                  done = std::move(done)](const absl::Status& checked) mutable {
     if (!checked.ok()) return std::move(done)(checked);
     Settle(number, std::move(name), client, resolution, [done = std::move(done)](const absl::Status& status) mutable { std::move(done)(ForProducer(status)); });
@@ -86,8 +83,8 @@ void Transactions::EndIn(const Topic& topic, const EndTransactionCommand& comman
   if (!handle.ok()) return std::move(done)(errors::InvalidTransactionId(absl::StrCat("the transaction id ", handle.status().message())));
   if (command.resolution == Resolution::kUnknown) return std::move(done)(absl::OkStatus());  // it will be asked again
   const std::optional<HeldState> state = context_.state.held().Find(handle->id);
-  const bool is_sender = state && state->sender == ClientHash(command.client.client_id, command.client.nonce);
-  Settle(handle->id, absl::StrCat("the transaction of message '", handle->message_id, "'"), is_sender ? 0 : ClientHash(command.client.client_id), command.resolution,
+  const bool decides = !command.may_be_answer || (state && state->sender == ClientHash(command.client.client_id, command.client.nonce));
+  Settle(handle->id, absl::StrCat("the transaction of message '", handle->message_id, "'"), decides ? 0 : ClientHash(command.client.client_id), command.resolution,
          [done = std::move(done)](const absl::Status& status) mutable { std::move(done)(ForProducer(status)); });
 }
 

@@ -16,7 +16,7 @@ namespace fulmar::broker {
 //
 // The first end whose record is in the log is final. The same one again is OK, for clients repeat a call whose answer got lost; who asks for the
 // other one is told what happened. A commit is a small record that gives the message its place; a roll back leaves its bytes where they are.
-// A "roll back" of a client that did not send the message is only noted: see TransactionChecks.
+// Whoever has the id decides. Only the answer "roll back" of a client that was asked and did not send the message is merely noted: see TransactionChecks.
 // Leader only. Borrows: everything given.
 class Transactions {
  public:
@@ -32,7 +32,7 @@ class Transactions {
  private:
   void EndByNumber(const EndTransactionCommand& command, DoneStatus done);
   void EndIn(const Topic& topic, const EndTransactionCommand& command, DoneStatus done);
-  // `name`: of the transaction, for errors. `client`: ClientHash() of who says so; 0: an operator, or who is known to be the sender.
+  // `name`: of the transaction, for errors. `client`: ClientHash() of who answers a question so; 0: this is a decision.
   void Settle(int64_t id, std::string name, uint64_t client, Resolution resolution, DoneStatus done);
 
   ShardContext& context_;

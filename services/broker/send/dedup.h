@@ -16,7 +16,7 @@
 namespace fulmar::broker {
 
 // In a topic with a dedup window a producer's repeat of a message is stored once and answered like the first: the same message id, queue
-// and offset. A repeat has the same client id, message id and body. The key travels in the message's record, so the window survives
+// and offset. A repeat has the same message id and body, and the same client if a library made the id. The key travels in the message's record, so the window survives
 // restarts, new leaders and rebuilds of the index; it counts from the store time of the first. Sends to such a topic are answered when
 // they are durable and applied, whatever the topic's durability: earlier, a repeat could meet neither of the two books below.
 //
@@ -37,6 +37,7 @@ class Dedup {
 
   explicit Dedup(ShardContext& context) : context_(context) {}
 
+  DedupKey KeyOf(const Topic& topic, const ClientRef& client, std::string_view message_id, std::string_view body_digest) const;
   // A key: the message is new, the caller appends it with AddDedupKey() and calls End(). Else `answer` has been called, or
   // will be when the first one is answered.
   // Errors in `answer`: TooManyRequests (too many repeats wait already), those of the first one.

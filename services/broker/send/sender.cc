@@ -46,7 +46,9 @@ bool FitsOneEntry(const ShardContext& context, size_t records, uint64_t body_byt
 }
 
 // Whose repeats a dedup window looks for. A classic producer repeats over a new connection, which has no client id before its first heartbeat.
-const std::string& Repeater(const SendCommand& command, const std::string& client_id) { return command.is_classic ? command.producer_group : client_id; }
+ClientRef Repeater(const SendCommand& command, const std::string& client_id) {
+  return {.client_id = command.is_classic ? command.producer_group : client_id, .chooses_ids = command.client.chooses_ids};
+}
 
 // A mixed topic may get one message as several kinds, whose answers differ; and for another time it is another message.
 // Classic delays count from each arrival, so their edge has put what the producer asked for into `dedup_text`.
@@ -277,7 +279,7 @@ void Sender::AppendOneByOne(Topic& topic, SendCommand& command, const std::share
       const auto append = [&](std::string keyed, Dedup::Answer done) {
         Append(context_, topic, queue, std::move(keyed), log::Durability::kSync, std::move(done));
       };
-      AppendOnce(topic, {.client_id = Repeater(command, batch->client)}, batch->outcomes[i].message_id, DedupDigest(command, message), std::move(record), append,
+      AppendOnce(topic, Repeater(command, batch->client), batch->outcomes[i].message_id, DedupDigest(command, message), std::move(record), append,
                  [batch, settle, bytes](const absl::StatusOr<Placed>& placed, bool repeat) {
                    if (repeat) batch->CountRepeat(bytes);
                    settle(placed);
@@ -291,7 +293,7 @@ void Sender::AppendOneByOne(Topic& topic, SendCommand& command, const std::share
 bool Sender::IsRepeat(const Topic& topic, const SendCommand& command) const {
   if (topic.definition.dedup_window == absl::ZeroDuration()) return false;
   return std::all_of(command.messages.begin(), command.messages.end(), [&](const NewMessage& message) {
-    return dedup_.Knows(topic, MakeDedupKey(Repeater(command, command.client.client_id), message.message_id, DedupDigest(command, message)));
+    return dedup_.Knows(topic, dedup_.KeyOf(topic, Repeater(command, command.client.client_id), message.message_id, DedupDigest(command, message)));
   });
 }
 
@@ -353,7 +355,7 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
     }
     const uint64_t bytes = message.record.size();
     const std::string digest = DedupDigest(command, message);
-    AppendOnce(topic, {.client_id = Repeater(command, batch->client)}, batch->outcomes[i].message_id, digest, std::move(flat), append,
+    AppendOnce(topic, Repeater(command, batch->client), batch->outcomes[i].message_id, digest, std::move(flat), append,
                [batch, settle, bytes](const absl::StatusOr<Placed>& placed, bool repeat) {
                  if (repeat) batch->CountRepeat(bytes);
                  settle(placed);

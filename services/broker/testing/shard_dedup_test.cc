@@ -81,12 +81,20 @@ TEST_F(ShardDedupTest, AfterTheWindowItIsAnotherMessageWithAWindowOfItsOwn) {
 }
 
 TEST_F(ShardDedupTest, AnotherClientAnotherIdOrAnotherBodyIsAnotherMessage) {
+  const std::string of_library = "010242AC11000200010A1B2C3D00000001";
   world.Start();
-  Send("1", "a");
-  Send("1", "a", "another client");
+  Send(of_library, "a");
+  Send(of_library, "a", "another client");
   Send("2", "a");
-  Send("1", "another body");
+  Send(of_library, "another body");
   EXPECT_EQ(world.Drain("d", "g").size(), 4u);
+}
+
+TEST_F(ShardDedupTest, AnIdThatTheApplicationChoseCountsOnceForAllClients) {
+  world.Start();
+  Send("order-17", "a");
+  Send("order-17", "a", "another client");
+  EXPECT_EQ(world.Drain("d", "g").size(), 1u);
 }
 
 // Goal: a delayed message whose answer was lost is held once; the repeat gets a handle that recalls it, over a kill and the loss of its segment.

@@ -35,16 +35,17 @@ std::string MessageIdIn(const Fields& fields, int64_t number) {
 absl::StatusOr<broker::EndTransactionCommand> ToEnd(const Call& call) {
   FULMAR_ASSIGN_OR_RETURN(const int64_t number, call.fields().Number("commitLogOffset"));
   FULMAR_ASSIGN_OR_RETURN(const int64_t resolution, call.fields().Number("commitOrRollback"));
-  broker::HalfByNumber half{
-      .number = number,
-      .producer_group = std::string(call.fields().Text("producerGroup")),
-      .was_asked = call.fields().Text("fromTransactionCheck") == "1" || call.fields().Flag("fromTransactionCheck"),
-      .check_topic = [caller = call.caller](const std::string& topic) { return caller.CheckPub(topic); }};
+  broker::HalfByNumber half{.number = number, .check_topic = [caller = call.caller](const std::string& topic) {
+                              return caller.CheckPub(topic);
+                            }};
+  const bool was_asked =
+      call.fields().Text("fromTransactionCheck") == "1" || call.fields().Flag("fromTransactionCheck");
   return broker::EndTransactionCommand{.client = call.session->client(),
                                        .topic = {},
                                        .transaction_id = MessageIdIn(call.fields(), number),
                                        .resolution = ResolutionOf(resolution),
-                                       .by_number = std::move(half)};
+                                       .by_number = std::move(half),
+                                       .may_be_answer = was_asked};
 }
 
 void EndTransaction(const Core& core, const Call& call, Reply reply) {
