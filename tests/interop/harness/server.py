@@ -138,13 +138,18 @@ class Cluster:
         self.processes.append(process)
         self.start([process])
 
-    def open_http(self):
-        """Starts the standalone server or the registries again, each with a port for messages over HTTP. Returns these addresses."""
-        servers = [process for process in self.processes if process.role in ("standalone", "registry")]
-        addresses = [self.address(free_port()) for _ in servers]
-        self.kill(servers)
-        for process, address in zip(servers, addresses):
+    def listen_for_http(self):
+        """From their next start on, the standalone server or the registries have a port for messages over HTTP. Returns them by these addresses."""
+        servers = {self.address(free_port()): process for process in self.processes if process.role in ("standalone", "registry")}
+        for address, process in servers.items():
             process.command.append(f"--http.listen={address}")
+        return servers
+
+    def open_http(self):
+        """The same at once. Returns the addresses."""
+        by_address = self.listen_for_http()
+        addresses, servers = list(by_address), list(by_address.values())
+        self.kill(servers)
         self.start(servers)
         self.await_registries()
         return addresses

@@ -1,4 +1,4 @@
-"""One year: the seed draws a cluster, and deals the steps to five teams, which take them side by side."""
+"""One year: the seed draws a cluster, and deals the steps to the teams, which take them side by side."""
 
 import concurrent.futures
 import random
@@ -7,7 +7,7 @@ import threading
 import server
 from context import Failure
 
-from . import channel_team, steps
+from . import channel_team, steps, worker_team
 from .shared_site import BROKER_SETTINGS, Site
 from .team import Interrupted, Team
 
@@ -31,6 +31,15 @@ def draw_channel_team(site, languages, seed):
     if language not in languages or "channel" not in site.run("--help").stdout:
         return None
     return channel_team.ChannelTeam(site, language, seed)
+
+
+def draw_worker_teams(site, languages, seed, long):
+    """They take part whenever our own C++ client does, unless the programs are too old. A short year has one of them."""
+    if "cpp" not in languages or "--exec" not in site.run("receive", "--help").stdout:
+        return []
+    site.http_addresses = list(site.cluster.listen_for_http())
+    kinds = worker_team.KINDS if long else [random.Random(f"{seed}/kind of workers").choice(worker_team.KINDS)]
+    return [worker_team.WorkerTeam(site, kind, seed) for kind in kinds]
 
 
 def work(team, its_steps):
@@ -75,6 +84,9 @@ def live(seed, options, languages, pool, folder, clusters):
     if lite := is_final and draw_channel_team(site, languages, seed):
         teams.append(lite)
         dealt[lite.name] = lite.draw_steps(options.long)
+    for workers in draw_worker_teams(site, languages, seed, options.long):
+        teams.append(workers)
+        dealt[workers.name] = workers.draw_steps(options.long)
     try:
         with BEGINNING:
             cluster.start()

@@ -23,6 +23,8 @@ class Site:
         self._turn, self._commands = threading.Condition(), 0  # how many are running
         self.back_since = 0.0  # when the last killed server served again
         self._began, self._clients = time.monotonic(), {}
+        self._programs = set()  # the clients that need no agent
+        self.http_addresses = []
 
     def note(self, who, text):
         with open(self.cluster.directory / "diary.log", "a", encoding="utf-8") as diary:
@@ -80,7 +82,14 @@ class Site:
                 self._clients[client] = is_alone
                 return client
 
+    def adopt(self, program):
+        self._programs.add(program)
+        return program
+
     def stop(self, client):
+        if client in self._programs:
+            client.stop()
+            return
         is_alone = self._clients.pop(client)
         try:
             client.stop(self.grace_seconds if is_alone else 3 * SECONDS)
@@ -90,10 +99,15 @@ class Site:
             client.agent.kill()
 
     def kill(self, client):
+        if client in self._programs:
+            client.kill()
+            return
         del self._clients[client]
         client.agent.kill()
 
     def close(self):
+        for program in self._programs:
+            program.kill()
         for client, is_alone in self._clients.items():
             if is_alone:
                 client.agent.kill()

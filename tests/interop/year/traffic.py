@@ -32,8 +32,11 @@ class Traffic:
         self._sending, self._stopped = threading.Lock(), threading.Event()
         self._producer = self._trickle = None
 
+    def start_producer(self):
+        return self.site.start(Producer, self.language, *self.topics)
+
     def start(self):
-        self._producer = self.site.start(Producer, self.language, *self.topics)
+        self._producer = self.start_producer()
         self._stopped.clear()
         self._trickle = threading.Thread(target=self._keep_sending, daemon=True)
         self._trickle.start()
