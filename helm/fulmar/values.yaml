@@ -63,6 +63,12 @@ service:
   ipFamilies: []
   appProtocol: auto           # auto: kubernetes.io/h2c, or https with tls.mode: only. Empty: none
 
+# Sending and receiving over HTTP and JSON (docs/http-messages.md), as a further port of that service. It has the same users, certificate and networkPolicy.clients.
+http:
+  enabled: false
+  port: 9481
+  nodePort: null
+
 # Clients outside the Kubernetes cluster can also come through an ingress or a gateway that passes on HTTP/2. Both need routes: gateway or mode: standalone.
 ingress:
   enabled: false

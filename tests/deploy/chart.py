@@ -357,6 +357,26 @@ def config_takes_the_keys_of_the_console_and_wins(_):
 
 
 @test
+def the_port_for_http_is_open_only_on_request_and_only_where_clients_connect(_):
+    def ports(objects, name):
+        pod = objects[f"StatefulSet/{RELEASE}-fulmar{name}"]["spec"]["template"]
+        names = [one["name"] for one in pod["spec"]["containers"][0]["ports"]]
+        return "http" in names, "http.listen: 0.0.0.0:9481" in pod["metadata"]["annotations"]["fulmar.yaml"]
+
+    closed = render()
+    assert ports(closed, "") == (False, False) and "'http'" not in str(closed[f"Service/{RELEASE}-fulmar"])
+    assert ports(render(*values(http={"enabled": True})), "") == (True, True)
+
+    http = {"enabled": True, "port": 80, "nodePort": 30080}
+    others = {"networkPolicy": {"enabled": True}, "config": {"http.proxies": ["10.0.0.0/8"]}}
+    objects = render(*values(mode="cluster", http=http, service={"type": "NodePort"}, **others))
+    assert [ports(objects, name) for name in ("-registry", "-shard-0")] == [(True, True), (False, False)]
+    port = objects[f"Service/{RELEASE}-fulmar"]["spec"]["ports"][-1]
+    assert port == {"name": "http", "port": 80, "targetPort": "http", "appProtocol": "http", "nodePort": 30080}, port
+    assert {"port": "http"} in objects[f"NetworkPolicy/{RELEASE}-fulmar-clients"]["spec"]["ingress"][0]["ports"]
+
+
+@test
 def a_removal_that_was_allowed_allows_no_other(_):
     allowed = ("--set", "allowRemoval={shard-2:0,offset:3}")
     with installed(*values(mode="cluster", shards=3, offset={"replicas": 5})) as upgrade:

@@ -88,6 +88,9 @@ spec:
         {{- if $console }}
         - {name: console, containerPort: 9480}
         {{- end }}
+        {{- if and ($root.Values.http).enabled (has .component (list "registry" "standalone")) }}
+        - {name: http, containerPort: 9481}
+        {{- end }}
       {{- with $values.lifecycle }}
       lifecycle: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -168,6 +171,7 @@ Takes root, values, component, own.
 {{- $service := .root.Values.service -}}
 {{- $any := or (has "IPv6" $service.ipFamilies) (has $service.ipFamilyPolicy (list "PreferDualStack" "RequireDualStack")) | ternary "[::]" "0.0.0.0" -}}
 {{- $config := dict "server.listen" (printf "%s:8081" $any) "server.metrics" (printf "%s:9464" $any) "server.data" "/data" "server.shutdown_grace" "10s" -}}
+{{- if and (.root.Values.http).enabled (has .component (list "registry" "standalone")) }}{{ $_ := set $config "http.listen" (printf "%s:9481" $any) }}{{ end -}}
 {{- /* The service goes on sending new connections to a pod that ends, for some seconds. */ -}}
 {{- if eq .component "registry" }}{{ $_ := set $config "server.shutdown_delay" "5s" }}{{ end -}}
 {{- /* Clients leave a registry that hangs only when it ends. That helps if there is another one. */ -}}

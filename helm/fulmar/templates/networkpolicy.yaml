@@ -53,7 +53,7 @@ spec:
           {{- end }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: grpc}, {port: vip}]
+    - ports: [{port: grpc}, {port: vip}{{ if (.Values.http).enabled }}, {port: http}{{ end }}]
       {{- with .Values.networkPolicy.clients }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}

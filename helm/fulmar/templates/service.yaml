@@ -19,6 +19,17 @@ spec:
     {{- if gt (int .Values.service.port) 2 }}
     - {name: vip, port: {{ sub .Values.service.port 2 }}, targetPort: vip}  # where Java 4.3, 4.4 and RocketMQ's dashboard connect
     {{- end }}
+    {{- if (.Values.http).enabled }}
+    - name: http
+      port: {{ .Values.http.port | default 9481 }}
+      targetPort: http
+      {{- if .Values.service.appProtocol }}
+      appProtocol: {{ and .Values.tls.enabled (eq .Values.tls.mode "only") | ternary "https" "http" }}
+      {{- end }}
+      {{- with .Values.http.nodePort }}
+      nodePort: {{ . }}
+      {{- end }}
+    {{- end }}
   {{- with .Values.service.loadBalancerClass }}
   loadBalancerClass: {{ . }}
   {{- end }}
