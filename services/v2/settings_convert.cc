@@ -66,12 +66,8 @@ void FillProducer(const SettingsOptions& options, pb::Settings* settings) {
 }
 
 // Node.js reads the policy's seconds as milliseconds. That matters in its lite consumer, which retries by itself and would use up all attempts
-// within a minute. Later versions may read them correctly, and must not wait a thousand times too long.
-int DelayFactorOfNode(const pb::Settings& settings) {
-  constexpr std::string_view kLastKnown = "1.0.8";
-  const std::string_view version = settings.user_agent().version();
-  return IsLiteConsumer(settings) && version.size() == kLastKnown.size() && version <= kLastKnown ? 1000 : 1;
-}
+// within a minute. No version is known to read them correctly, and a wait that is too long does less harm than a dead letter that is too early.
+int DelayFactorOfNode(const pb::Settings& settings) { return IsLiteConsumer(settings) ? 1000 : 1; }
 
 void FillLiteConsumer(pb::Settings* settings) {
   pb::Subscription* subscription = settings->mutable_subscription();

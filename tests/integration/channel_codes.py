@@ -1,5 +1,6 @@
 """The protocol's own codes for channels. The official clients check most of these limits before they ask."""
 
+from grpc_calls import MESSAGING, call
 from harness import case, same
 from promise_table.grpc_wire import decode, encode
 from promise_table.stream_wire import Stream
@@ -21,3 +22,15 @@ def _(context):
     same(code_of_subscribing(server, *map(str, range(9_999))), OK)
     same(code_of_subscribing(server, "one", "too-many"), LITE_SUBSCRIPTION_QUOTA_EXCEEDED)
     same(code_of_subscribing(server, "x" * 64), OK)
+
+
+@case("channel codes: a lite consumer in Node.js is told its retry delays in milliseconds, whatever its version")
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--type", "lite")
+    subscription = {"group": {"name": "g"}, "subscriptions": [{"topic": {"name": "t"}}]}
+    for version in ("1.0.8", "1.0.9", "1.0.10"):
+        agent = {"language": "NODE_JS", "version": version}
+        settings = {"clientType": "LITE_PUSH_CONSUMER", "subscription": subscription, "userAgent": agent}
+        answers, _ = call(server, MESSAGING + "Telemetry", {"settings": settings}, {"x-mq-client-id": version})
+        same(answers[0]["settings"]["backoffPolicy"]["exponentialBackoff"]["initial"], "1000s", version)
