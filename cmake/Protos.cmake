@@ -1,7 +1,7 @@
 # C++ code of everything under protos/. Includes: "apache/rocketmq/v2/service.pb.h".
 #
 #   fulmar_protos   the messages
-#   fulmar_messages_proto  those of services/messages, which nobody else needs
+#   fulmar_messages_proto  those of services/messages, which only fulmarctl needs too
 #   fulmar_stubs    the gRPC library's clients and servers, for tools and tests: our servers speak gRPC without them
 set(proto_root ${CMAKE_SOURCE_DIR}/protos)
 set(proto_gen ${CMAKE_BINARY_DIR}/gen/protos)

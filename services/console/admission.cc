@@ -10,6 +10,10 @@ absl::Status Admission::CheckPrivate(const Sender& sender) const {
       absl::StrCat("logins from other machines need https://, or ", options_.plaintext_key));
 }
 
+bool Admission::LacksLogin(const RequestHead& head) const {
+  return env_.access.is_on() && head.Header("authorization").empty() && env_.access.acl()->Find("") == nullptr;
+}
+
 void Admission::Admit(const ExchangePtr& exchange, const Sender& sender, const Then& then) {
   if (env_.access.is_on() && !exchange->head().Header("authorization").empty()) {
     if (const absl::Status is_private = CheckPrivate(sender); !is_private.ok()) return exchange->Refuse(is_private);
@@ -47,7 +51,6 @@ void Admission::Identify(const ExchangePtr& exchange, const std::string& address
 void Admission::Judge(const ExchangePtr& exchange, const Visitor& visitor, const Then& then) {
   const absl::Status known = visitor.caller.CheckKnown();
   if (known.ok()) return then(visitor);
-  // Without a challenge: a browser would ask for the secret itself, and then add it to the requests of other sites.
   env_.loop.After(visitor.caller.penalty(), [exchange, known] { exchange->Refuse(known); });
 }
 

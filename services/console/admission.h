@@ -39,6 +39,8 @@ class Admission {
 
   // Runs `then`, at once or later, unless it refuses the request.
   void Admit(const ExchangePtr& exchange, const Sender& sender, const Then& then);
+  // Whether the request has no credentials, although the server admits nobody without them.
+  bool LacksLogin(const RequestHead& head) const;
   // PermissionDenied if others could read the secrets of this sender.
   absl::Status CheckPrivate(const Sender& sender) const;
   const Logins& logins() const { return logins_; }

@@ -42,7 +42,7 @@ nlohmann::json SignInsOf(const security::AccessControl& access) {
                    {"scope", issuer.console_scope},
                    {"authorizationEndpoint", endpoints.authorization},
                    {"tokenEndpoint", endpoints.token},
-                   {"isRelayed", !issuer.console_secret.empty()}});
+                   {"isRelayed", TokenRelay::Serves(issuer)}});
   }
   return all;
 }
@@ -104,8 +104,7 @@ void Console::OnRequest(const ExchangePtr& exchange) {
 void Console::OnCall(const ExchangePtr& exchange, const Sender& sender) {
   const bool is_session = exchange->head().path == kSessionPath;
   // The page asks this before it shows the login form, which is no failed login.
-  if (env_.access.is_on() && is_session && exchange->head().Header("authorization").empty() &&
-      env_.access.acl()->Find("") == nullptr) {
+  if (is_session && admission_.LacksLogin(exchange->head())) {
     return exchange->Answer(JsonResponse({{"hasUsers", true},
                                           {"needsTls", !admission_.CheckPrivate(sender).ok()},
                                           {"issuers", SignInsOf(env_.access)}}));

@@ -41,7 +41,8 @@ struct Response {
 int HttpStatusOf(const absl::Status& error);
 
 // An error in the form of the Connect protocol: {"code": "not_found", "message": "…"}. The HTTP status follows from the
-// code, unless it is given.
+// code, unless it is given. A 401 has no challenge: a browser would ask for the secret itself, and then add it to the
+// requests of other sites.
 Response ErrorResponse(const absl::Status& error, std::optional<int> http_status = std::nullopt);
 
 }  // namespace fulmar::console

@@ -1,6 +1,9 @@
 #include "services/console/http_server.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/epoll.h>
+#include <sys/socket.h>
 
 #include <array>
 #include <cstdint>
@@ -17,7 +20,7 @@ namespace {
 constexpr absl::Duration kHeadTime = absl::Seconds(10);
 constexpr absl::Duration kBodyTime = absl::Seconds(30);  // in either direction
 constexpr absl::Duration kHandlerTime = absl::Minutes(2);
-constexpr absl::Duration kLingerTime = absl::Seconds(2);
+constexpr absl::Duration kStopTime = absl::Seconds(2);
 constexpr size_t kMaxHeaders = 100;
 constexpr uint32_t kInputEvents = EPOLLIN | EPOLLRDHUP;
 
@@ -28,14 +31,23 @@ size_t MemoryOf(const RequestHead& head) {
   return 2 * bytes;
 }
 
+// An idle connection may stay for long. With the system's nine probes, a vanished client is noticed after 105 s.
+void ProbeWhileIdle(int fd) {
+  constexpr int kOn = 1, kIdleSeconds = 60, kPauseSeconds = 5;
+  (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &kIdleSeconds, sizeof kIdleSeconds);
+  (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &kPauseSeconds, sizeof kPauseSeconds);
+  (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &kOn, sizeof kOn);
+}
+
 }  // namespace
 
 //   kIdle ─► kHead ─► kHandling ─► kWriting ─► kIdle
 //                       ▼   ▲          └─────► kLingering
 //                       kBody
 //
-// A lingering connection discards its input, since closing at once could destroy the answer on its way. The socket
-// stays watched for input until that is in the way, so an ordinary request changes nothing in epoll.
+// A lingering connection discards its input, since closing at once could destroy the answer on its way. Many
+// clients look for an answer, such as a challenge, only after their whole body, so they get the time for that. The
+// socket stays watched for input until that is in the way, so an ordinary request changes nothing in epoll.
 class HttpServer::Connection final : public Exchange,
                                      public common::Watcher,
                                      public std::enable_shared_from_this<Connection> {
@@ -50,13 +62,14 @@ class HttpServer::Connection final : public Exchange,
 
   void Start() {
     if (!server_.loop_.Watch(socket_->fd(), watched_, *this)) return Close();
+    ProbeWhileIdle(socket_->fd());
     AwaitRequest(State::kHead, kHeadTime);
   }
 
   void Stop() {
     may_continue_ = false;
     if (state_ == State::kIdle) return Close();
-    if (state_ == State::kWriting) Enter(State::kWriting, kLingerTime);
+    if (state_ == State::kWriting || state_ == State::kLingering) Enter(state_, kStopTime);
   }
 
   // The callbacks may own this connection.
@@ -71,7 +84,7 @@ class HttpServer::Connection final : public Exchange,
   void ReadBody(size_t max_bytes, absl::AnyInvocable<void(std::string) &&> then) override {
     if (!is_open()) return;
     max_body_bytes_ = max_bytes;
-    const size_t expected = head_.body_bytes.value_or(max_bytes);
+    const size_t expected = head_.body_bytes.value_or(0);  // chunks count as they arrive
     if (expected > max_bytes) return RefuseBody();
     if (!Hold(expected)) return RefuseForMemory();
     on_body_ = std::move(then);
@@ -87,7 +100,7 @@ class HttpServer::Connection final : public Exchange,
   void Answer(Response response) override {
     if (!is_open()) return;
     // The client may have gone since the loop last looked.
-    if (at_end_ != nullptr && socket_->PeekByte() == common::Socket::kEnded) return Close();
+    if (ends_on_half_close_ && socket_->PeekByte() == common::Socket::kEnded) return Close();
     may_continue_ = head_.keep_alive && reader_->is_done() && !server_.is_stopping_;
     if (!Hold(response.body.size())) return RefuseForMemory();
     Send(std::move(response));
@@ -97,10 +110,12 @@ class HttpServer::Connection final : public Exchange,
     Answer(ErrorResponse(why, http_status));
   }
 
-  void AtEnd(absl::AnyInvocable<void(bool) &&> then) override {
-    at_end_ = std::move(then);
+  void EndOnHalfClose() override {
+    ends_on_half_close_ = true;
     WatchFor(watched_ | EPOLLRDHUP);
   }
+
+  void AtEnd(absl::AnyInvocable<void(bool) &&> then) override { at_end_ = std::move(then); }
 
  private:
   enum class State : uint8_t { kIdle, kHead, kHandling, kBody, kWriting, kLingering, kClosed };
@@ -108,7 +123,7 @@ class HttpServer::Connection final : public Exchange,
   void OnReady(uint32_t events) override {
     if (state_ == State::kWriting) return Write();
     if (state_ != State::kHandling) return Read();
-    const uint32_t gone = EPOLLHUP | EPOLLERR | (at_end_ != nullptr ? uint32_t{EPOLLRDHUP} : 0);
+    const uint32_t gone = EPOLLHUP | EPOLLERR | (ends_on_half_close_ ? uint32_t{EPOLLRDHUP} : 0);
     if ((events & gone) != 0) return Close();
     WatchFor(gone);
   }
@@ -133,7 +148,7 @@ class HttpServer::Connection final : public Exchange,
 
   void AwaitRequest(State state, absl::Duration limit) {
     reader_.emplace();
-    may_continue_ = omits_body_ = false;
+    may_continue_ = omits_body_ = ends_on_half_close_ = false;
     Enter(state, limit);
     WatchFor(kInputEvents);
     if (!input_.empty() || socket_->HasMore()) ReadSoon();
@@ -181,13 +196,12 @@ class HttpServer::Connection final : public Exchange,
 
   void ParseBody() {
     const RequestReader::Result result = reader_->ReadBody(input_, max_body_bytes_);
-    if (result == RequestReader::Result::kNeedsMore) return;
     if (result == RequestReader::Result::kMalformed) return RefuseMalformed();
     if (result == RequestReader::Result::kTooLarge) return RefuseBody();
-    std::string body = reader_->TakeBody();
-    if (!head_.body_bytes.has_value() && !Hold(body.size())) return RefuseForMemory();  // only now is its size known
+    if (!head_.body_bytes.has_value() && !Hold(reader_->body_bytes())) return RefuseForMemory();
+    if (result == RequestReader::Result::kNeedsMore) return;
     Enter(State::kHandling, kHandlerTime);
-    std::exchange(on_body_, nullptr)(std::move(body));
+    std::exchange(on_body_, nullptr)(reader_->TakeBody());
   }
 
   void RefuseMalformed() {
@@ -237,7 +251,7 @@ class HttpServer::Connection final : public Exchange,
     output_.Add(absl::StrCat(head, may_continue_ ? "" : "Connection: close\r\n", "\r\n"));
     if (!omits_body_) output_.Add(std::move(response.body));
     reader_.reset();
-    Enter(State::kWriting, server_.is_stopping_ ? kLingerTime : kBodyTime);
+    Enter(State::kWriting, server_.is_stopping_ ? kStopTime : kBodyTime);
     Write();
   }
 
@@ -248,7 +262,7 @@ class HttpServer::Connection final : public Exchange,
     if (Hold(0) && may_continue_) return AwaitRequest(State::kIdle, server_.options_.idle_time);
     std::string().swap(input_);
     socket_->EndWriting();
-    Enter(State::kLingering, kLingerTime);
+    Enter(State::kLingering, server_.is_stopping_ ? kStopTime : kBodyTime);
     WatchFor(kInputEvents);
   }
 
@@ -280,7 +294,7 @@ class HttpServer::Connection final : public Exchange,
   size_t max_body_bytes_ = 0;
   absl::AnyInvocable<void(std::string) &&> on_body_;
   absl::AnyInvocable<void(bool) &&> at_end_;
-  bool may_continue_ = false, omits_body_ = false;
+  bool may_continue_ = false, omits_body_ = false, ends_on_half_close_ = false;
 };
 
 HttpServer::~HttpServer() {

@@ -30,7 +30,10 @@ class Exchange {
   // Answers with the error, in the form of this server. The HTTP status follows from the code, unless it is given.
   virtual void Refuse(const absl::Status& why, std::optional<int> http_status = std::nullopt) = 0;
   // For an open exchange whose answer must not get lost unnoticed. From now on, a client that closes its side counts as
-  // gone. `then` runs once, perhaps inside Answer(), and learns whether the system has taken the whole answer.
+  // gone, since the server cannot tell whether it still reads.
+  virtual void EndOnHalfClose() = 0;
+  // For an open exchange. `then` runs once, perhaps inside Answer(), and learns whether the system has taken the whole
+  // answer.
   virtual void AtEnd(absl::AnyInvocable<void(bool has_left) &&> then) = 0;
 };
 using ExchangePtr = std::shared_ptr<Exchange>;

@@ -1,15 +1,30 @@
 #include "services/console/request_reader.h"
 
+#include <algorithm>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
 #include <limits>
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 
 namespace fulmar::console {
 
 namespace http = boost::beast::http;
+
+namespace {
+
+// Turns the path "http://host/a" into "/a". That host counts instead of the header (RFC 9112, section 3.2.2).
+void SplitAbsoluteTarget(RequestHead& head) {
+  if (!absl::StartsWithIgnoreCase(head.path, "http://") && !absl::StartsWithIgnoreCase(head.path, "https://")) return;
+  const size_t host = head.path.find("//") + 2, end = std::min(head.path.find('/', host), head.path.size());
+  std::erase_if(head.headers, [](const auto& header) { return header.first == "host"; });
+  head.headers.emplace_back("host", head.path.substr(host, end - host));
+  head.path = end < head.path.size() ? head.path.substr(end) : "/";
+}
+
+}  // namespace
 
 struct RequestReader::Parser : http::request_parser<http::string_body> {};
 
@@ -49,7 +64,7 @@ RequestReader::Result RequestReader::ReadBody(std::string& input, size_t max_byt
   Result result = Result::kDone;
   while (result == Result::kDone && !parser_->is_done()) result = Step(rest);
   input.erase(0, input.size() - rest.size());
-  return parser_->get().body().size() > max_bytes ? Result::kTooLarge : result;
+  return body_bytes() > max_bytes ? Result::kTooLarge : result;
 }
 
 RequestHead RequestReader::Head() const {
@@ -59,12 +74,15 @@ RequestHead RequestReader::Head() const {
   if (head.path.size() < target.size()) head.query = target.substr(head.path.size() + 1);
   for (const auto& field : request)
     head.headers.emplace_back(absl::AsciiStrToLower(std::string(field.name_string())), std::string(field.value()));
+  SplitAbsoluteTarget(head);
   if (!parser_->chunked()) head.body_bytes = parser_->content_length().value_or(0);
   head.keep_alive = request.version() >= 11 && parser_->keep_alive();
   return head;
 }
 
 std::string RequestReader::TakeBody() { return std::move(parser_->get().body()); }
+
+size_t RequestReader::body_bytes() const { return parser_->get().body().size(); }
 
 bool RequestReader::is_done() const { return parser_->is_done(); }
 

@@ -27,6 +27,8 @@ class RequestReader {
   // Each after its Read has returned kDone.
   RequestHead Head() const;
   std::string TakeBody();
+  // How much of the body has arrived.
+  size_t body_bytes() const;
   // The whole request was read, so the next one can follow.
   bool is_done() const;
 

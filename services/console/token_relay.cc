@@ -28,7 +28,7 @@ std::string FormField(std::string_view name, std::string_view value) {
 }
 
 // It is built anew, so that a caller can ask for no other grant, such as the tokens of the client itself.
-absl::StatusOr<std::string> FormWithSecret(const std::string& given, const security::Issuer& issuer) {
+absl::StatusOr<std::string> FormForIssuer(const std::string& given, const security::Issuer& issuer) {
   RequestHead fields;
   fields.query = given;
   const std::string grant = fields.Parameter("grant_type");
@@ -37,8 +37,8 @@ absl::StatusOr<std::string> FormWithSecret(const std::string& given, const secur
   if (grant == "refresh_token") needed = {"refresh_token"};
   if (needed.empty()) return absl::InvalidArgumentError("grant_type must be authorization_code or refresh_token");
 
-  std::string form = absl::StrCat(FormField("grant_type", grant), "&", FormField("client_id", issuer.console_client),
-                                  "&", FormField("client_secret", issuer.console_secret));
+  std::string form = absl::StrCat(FormField("grant_type", grant), "&", FormField("client_id", issuer.console_client));
+  if (!issuer.console_secret.empty()) absl::StrAppend(&form, "&", FormField("client_secret", issuer.console_secret));
   for (const char* const name : needed) {
     const std::string value = fields.Parameter(name);
     if (value.empty()) return absl::InvalidArgumentError(absl::StrCat("the form lacks ", name));
@@ -71,6 +71,10 @@ Response AnswerForPage(const absl::StatusOr<security::HttpsAnswer>& answer, cons
 
 }  // namespace
 
+bool TokenRelay::Serves(const security::Issuer& issuer) {
+  return !issuer.console_client.empty() && (!issuer.console_secret.empty() || !issuer.discovery_url.empty());
+}
+
 void TokenRelay::Serve(const ExchangePtr& exchange) {
   exchange->ReadBody(kMaxFormBytes, [this, exchange](const std::string& form) { PassOn(exchange, form); });
 }
@@ -80,9 +84,9 @@ void TokenRelay::PassOn(const ExchangePtr& exchange, const std::string& form) {
   const std::shared_ptr<const security::Acl> acl = access_.acl();
   if (acl == nullptr) return refuse(absl::NotFoundError("this server has no users"));
   const auto issuer = std::ranges::find(acl->issuers(), exchange->head().Parameter("issuer"), &security::Issuer::name);
-  if (issuer == acl->issuers().end() || issuer->console_secret.empty())
-    return refuse(absl::NotFoundError("the parameter issuer names no issuer with a console_secret"));
-  const absl::StatusOr<std::string> whole = FormWithSecret(form, *issuer);
+  if (issuer == acl->issuers().end() || !Serves(*issuer))
+    return refuse(absl::NotFoundError("the parameter issuer names no issuer with a console_secret or a discovery_url"));
+  const absl::StatusOr<std::string> whole = FormForIssuer(form, *issuer);
   if (!whole.ok()) return refuse(whole.status());
   const std::string url = access_.issuer_keys().Of(issuer->name).sign_in.value_or(security::SignInEndpoints()).token;
   if (url.empty()) return refuse(absl::UnavailableError("this server has not reached the issuer yet"));

@@ -15,8 +15,9 @@
 
 namespace fulmar::console {
 
-// Fetches the tokens of a sign-in for the page, where the issuer wants a client secret that no browser may see.
-// It takes the request that the page would send to the issuer's token endpoint, and adds the secret. Whoever calls
+// Fetches the tokens of a sign-in for the page, where the issuer wants a client secret that no browser may see, or
+// where the servers reach the issuer at an address of their own, whose token endpoint no browser may reach.
+// It takes the request that the page would send to the issuer's token endpoint, and adds any secret. Whoever calls
 // must bring a code with its PKCE verifier, or a refresh token, so they get no more than a public client would.
 // Owns: the threads "sign-in", from the first request on. Borrows: the loop, which has stopped before this is
 // destroyed, and `access`. Threads: the loop's.
@@ -27,6 +28,8 @@ class TokenRelay {
   TokenRelay(common::Executor& loop, const security::AccessControl& access) : loop_(loop), access_(access) {}
   ~TokenRelay() { stops_ = true; }
 
+  // Whether the page must fetch the tokens of this issuer here.
+  static bool Serves(const security::Issuer& issuer);
   void Serve(const ExchangePtr& exchange);
 
  private:

@@ -103,8 +103,11 @@ void Call::Refuse(const pb::Message& request, const Origin& origin, const absl::
 }
 
 void Call::Finish(Outcome outcome) {
-  // The official protocol has one code for a wrong secret and for a missing right.
-  if (outcome.status.code() == v2::UNAUTHORIZED && caller_.CheckKnown().ok()) outcome.status.set_code(v2::FORBIDDEN);
+  // The official protocol has one code for a wrong secret and for a missing right. The anonymous user is asked to sign
+  // in, because many clients show their secret only then.
+  const bool is_anonymous = caller_.user() != nullptr && caller_.user()->access_key.empty();
+  if (outcome.status.code() == v2::UNAUTHORIZED && !is_anonymous && caller_.CheckKnown().ok())
+    outcome.status.set_code(v2::FORBIDDEN);
   std::exchange(done_, nullptr)(std::move(outcome));
 }
 

@@ -16,7 +16,8 @@
 #include "services/console/admission.h"
 #include "services/console/http_server.h"
 #include "services/messages/call.h"
-#include "services/messages/json.h"
+#include "services/messages/json_reader.h"
+#include "services/messages/json_writer.h"
 #include "services/messages/openapi.h"
 
 namespace fulmar::messages {
@@ -27,10 +28,14 @@ using console::ExchangePtr;
 constexpr char kDescriptionPath[] = "/openapi.json", kJsonType[] = "application/json";
 constexpr size_t kMaxSendBytes = 8 << 20;  // a body of 4 MiB has 5.4 MiB in Base64
 constexpr size_t kMaxOtherBytes = 256 << 10;
+// A proxy must be the one to close an idle connection, or its next request could meet one that is closing. Google's
+// load balancers keep theirs for 600 s, Envoy for an hour, and Amazon's for up to 4,000 s.
+constexpr absl::Duration kIdleTime = absl::Minutes(70);
 
 console::Response JsonResponse(int status, std::string body) {
   console::Response response{.status = status, .headers = {{"Content-Type", kJsonType}}, .body = std::move(body)};
   if (status == 429 || status == 503 || status == 504) response.headers.emplace_back("Retry-After", "1");
+  if (status == 401) response.headers.emplace_back("WWW-Authenticate", R"(Basic realm="Fulmar", charset="UTF-8")");
   return response;
 }
 
@@ -90,7 +95,7 @@ class HttpPort::OnLoop {
         server_(loop,
                 {.name = "the HTTP API for messages",
                  .error_response = RefusalResponse,
-                 .idle_time = absl::Minutes(2),  // longer than proxies keep theirs
+                 .idle_time = kIdleTime,
                  .max_held_bytes =
                      std::max(port.options_.max_held_bytes / port.env_.server.loops().size(), 2 * kMaxSendBytes),
                  .small_bytes = 4 << 10,
@@ -120,6 +125,11 @@ class HttpPort::OnLoop {
     if (!HasPlainJson(head)) {
       return exchange->Refuse(absl::InvalidArgumentError("expected Content-Type: application/json, and no compression"),
                               415);
+    }
+    // Many clients begin each call like this, so it counts neither as a failed login nor as a refusal.
+    if (admission_.LacksLogin(head)) {
+      return exchange->Answer(
+          ErrorResponse(401, v2::UNAUTHORIZED, "expected an access key and its secret (Basic), or a token (Bearer)"));
     }
     const pb::MethodDescriptor* const method = found->second;
     admission_.Admit(
@@ -160,6 +170,8 @@ class HttpPort::OnLoop {
     auto owned = std::make_unique<Call>(dispatcher_, port_.env_.refusals,
                                         [&exchange](Outcome outcome) { exchange.Answer(ResponseTo(outcome)); });
     Call& call = *owned;
+    // A send or an acknowledgement takes effect in any case, so its caller may stop writing and still gets the answer.
+    if (method.input_type() == v1::ReceiveRequest::descriptor()) exchange.EndOnHalfClose();
     exchange.AtEnd([owned = std::move(owned)](bool has_left) {
       if (has_left) owned->NoteAnswerHasLeft();
     });

@@ -53,12 +53,13 @@ Json ValueSchema(const pb::FieldDescriptor& field) {
     case pb::FieldDescriptor::TYPE_INT32:
       return {{"type", "integer"}, {"format", "int32"}};
     default:
-      FULMAR_CHECK(field.type() == pb::FieldDescriptor::TYPE_MESSAGE, "json.cc does not know the type of a field");
+      FULMAR_CHECK(field.type() == pb::FieldDescriptor::TYPE_MESSAGE,
+                   "json_reader.cc does not know the type of a field");
   }
   const std::string_view name = field.message_type()->name();
   if (name == "Timestamp") return {{"type", "string"}, {"format", "date-time"}};
   if (name == "Duration")
-    return {{"type", "string"}, {"pattern", "^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$"}, {"example", "30s"}};
+    return {{"type", "string"}, {"pattern", "^([0-9]+(\\.[0-9]+)?(ms|s|m|h|d))+$"}, {"example", "30s"}};
   return {{"allOf", Json::array({SchemaNamed(name)})}};
 }
 
@@ -68,11 +69,29 @@ Json FieldSchema(const pb::FieldDescriptor& field) {
   return field.is_repeated() ? Json{{"type", "array"}, {"items", ValueSchema(field)}} : ValueSchema(field);
 }
 
+bool IsPartOf(const pb::Descriptor& whole, const pb::Descriptor& type) {
+  for (int i = 0; i < whole.field_count(); ++i) {
+    const pb::Descriptor* const part = whole.field(i)->message_type();
+    if (part != nullptr && IsPartOf(*part, type)) return true;
+  }
+  return &whole == &type;
+}
+
+bool IsRequired(const pb::FieldDescriptor& field) {
+  const std::string comment = CommentOf(field);
+  if (comment.starts_with("Required.") || comment.starts_with("Always set.")) return true;
+  const pb::ServiceDescriptor& service = *field.file()->service(0);
+  for (int i = 0; i < service.method_count(); ++i) {
+    if (IsPartOf(*service.method(i)->output_type(), *field.containing_type())) return !field.has_presence();
+  }
+  return false;
+}
+
 Json MessageSchema(const pb::Descriptor& type) {
   Json schema = {{"type", "object"}, {"description", CommentOf(type)}, {"properties", Json::object()}};
   for (int i = 0; i < type.field_count(); ++i) {
     const std::string name(type.field(i)->json_name()), comment = CommentOf(*type.field(i));
-    if (comment.starts_with("Required.")) schema["required"].push_back(name);
+    if (IsRequired(*type.field(i))) schema["required"].push_back(name);
     schema["properties"][name] = FieldSchema(*type.field(i));
     if (!comment.empty()) schema["properties"][name]["description"] = comment;
   }

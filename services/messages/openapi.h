@@ -18,7 +18,7 @@ std::unique_ptr<google::protobuf::Message> NewRequest(const google::protobuf::Me
 std::string PathOf(const google::protobuf::MethodDescriptor& method);
 
 // The description in OpenAPI 3.0, with the comments of the file. A field is required if its comment begins by saying
-// so.
+// so, or if it belongs to an answer and is always written.
 std::string OpenApiJson(std::string_view version);
 
 }  // namespace fulmar::messages

@@ -13,6 +13,7 @@
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/encoding/wire_reader.h"
+#include "services/messages/own_id.h"
 #include "services/v2/status_convert.h"
 
 namespace fulmar::messages {
@@ -20,7 +21,8 @@ namespace {
 
 using Answers = std::vector<Translation::Answer>;
 
-constexpr absl::Duration kUsualWait = absl::Seconds(20), kLongestWait = absl::Seconds(60);
+// Envoy ends a request after 15 s, unless it is told otherwise.
+constexpr absl::Duration kUsualWait = absl::Seconds(12), kLongestWait = absl::Seconds(60);
 constexpr absl::Duration kUsualInvisibleTime = absl::Seconds(30);
 constexpr int kMaxHandles = 1024;
 
@@ -89,9 +91,7 @@ std::string NewMessageId() {
 }
 
 absl::Status MoveMessage(v1::NewMessage& from, absl::Time now, v2::Message& to) {
-  if (from.has_delay() && !from.message_id().empty())
-    return errors::BadRequest(
-        "a message with a messageId needs deliverAt instead of delay, so that a repeat is the same");
+  FULMAR_RETURN_IF_ERROR(CheckOwnId(from));
   to.set_body(std::move(from.has_body() ? *from.mutable_body() : *from.mutable_body_base64()));
   to.mutable_user_properties()->swap(*from.mutable_properties());
   v2::SystemProperties& system = *to.mutable_system_properties();

@@ -39,7 +39,7 @@ struct Translation {
 };
 
 // Checks only what the official protocol cannot express; the shard checks the rest. It may take strings out of
-// `request`. Errors: BadRequest, PayloadTooLarge.
+// `request`. Errors: BadRequest, IllegalMessageId, PayloadTooLarge.
 absl::StatusOr<Translation> Translate(pb::Message& request, const std::string& address, absl::Time now);
 
 // The closest one to the code.

@@ -6,7 +6,9 @@ import json
 import os
 import pathlib
 import re
+import select
 import shutil
+import socket
 import ssl
 import time
 import zlib
@@ -258,6 +260,73 @@ def _(context):
         check(SECRET not in server.text(), "a secret is in the log")
 
 
+@case("http: every 401 has a challenge, and a request that only asks for it is no failure", gate=True)
+def _(context):
+    server, nobody = started(context, with_users(context))
+    order = {"topic": "t", "messages": [{"body": "x"}]}
+
+    answers = [nobody.ask("send", **order)]
+
+    counted = (REFUSED, "fulmar_security_failures_total")
+    lines = [line for line in server.http("/metrics")[1].splitlines() if line.startswith(counted)]
+    check(not any(float(line.split()[-1]) for line in lines) and "authentication_failed" not in server.text(), lines)
+    answers.append(Caller(nobody.address, "stranger").ask("send", **order))
+    answers.append(Caller(nobody.address, headers={"Authorization": "Digest x"}).ask("send", **order))
+    _, anonymous = started(context, f"--security.acl={context.write('open.yaml', 'anonymous: {pub: [news]}')}")
+    anonymous.send("news", "x")
+    answers.append(anonymous.ask("send", **order))
+    for answer in answers:
+        same((answer.status, answer.headers["WWW-Authenticate"]), (401, 'Basic realm="Fulmar", charset="UTF-8"'))
+
+
+@case("http: a caller that finishes a slow upload before it reads still gets its challenge")
+def _(context):
+    _, nobody = started(context, with_users(context))
+    with nobody.connect(head("send", "Content-Length: 5")) as connection:
+        for _ in range(5):
+            time.sleep(1)
+            connection.sendall(b" ")
+        same(answer_on(connection).status, 401)
+
+
+@case("http: a caller may stop writing after its request, and may name the host in the target", gate=True)
+def _(context):
+    _, call = started(context)
+
+    def ask_and_stop(name, **request):
+        with call.connect(whole_request(name, topic="t", **request)) as connection:
+            connection.shutdown(socket.SHUT_WR)
+            return answer_on(connection).status
+
+    same(ask_and_stop("send", messages=[{"body": "a"}]), 200)
+    same(ask_and_stop("acknowledge", group="g", receiptHandles=handles(call.receive("t", "g"))), 200)
+    body = json.dumps({"topic": "t", "messages": [{"body": "b"}]})
+    same([call.request(f"HTTP://fulmar:9481{path}", body).status for path in ("/v1/send?a=/b", "")], [200, 404])
+
+
+@case("http: chunks count against the memory as they arrive", gate=True)
+def _(context):
+    _, call = started(context, "--server.client_memory_bytes=16MiB", "--server.loops=1")
+    body = json.dumps({"topic": "t", "messages": [{"body": "x"}]}).encode()
+
+    def begin(stack):
+        request = head("send", "Transfer-Encoding: chunked", "Expect: 100-continue")
+        connection = stack.enter_context(call.connect(request))
+        same(connection.recv(100), b"HTTP/1.1 100 Continue\r\n\r\n")
+        return connection
+
+    with contextlib.ExitStack() as stack:
+        for connection in [begin(stack) for _ in range(20)]:
+            connection.sendall(b"%x\r\n%b\r\n0\r\n\r\n" % (len(body), body))
+            same(answer_on(connection).status, 200)
+        unfinished = [begin(stack) for _ in range(3)]
+        for connection in unfinished:
+            connection.sendall(b"600000\r\n" + b" " * (6 << 20))
+        refused = select.select(unfinished, [], [], 20)[0]
+        check(refused, "18 MiB of unfinished requests are kept")
+        same(refusal(answer_on(refused[0])), (429, "TOO_MANY_REQUESTS"))
+
+
 @case("http: a gRPC receive that is given up ends at the shard, and namespaces keep topics apart", gate=True)
 def _(context):
     server, call = started(context)
@@ -329,4 +398,10 @@ def _(context):
     )
     receive = description["components"]["schemas"]["ReceiveRequest"]
     same(receive["required"], ["topic", "group"])
-    check("The default is 20 s." in receive["properties"]["wait"]["description"], receive)
+    check("The default is 12 s." in receive["properties"]["wait"]["description"], receive)
+    answers = ("ReceiveResponse", "ReceivedMessage", "BatchResponse", "Result", "Error")
+    always = ["messageId", "keys", "properties", "storedAt", "attempt", "receiptHandle"]
+    same(
+        [description["components"]["schemas"][name].get("required") for name in (*answers, "NewMessage")],
+        [["messages"], always, ["results"], None, ["reason", "message"], None],
+    )

@@ -111,6 +111,26 @@ def code_for(issuer, verifier):
     return {"grant_type": "authorization_code", "code": code, "code_verifier": verifier, "redirect_uri": back}
 
 
+@case("issuers: with discovery_url, the server fetches the tokens, since browsers may not reach that host", gate=True)
+def _(context):
+    with KeycloakImitation(context.dir / "issuer") as issuer:
+        entry = {"console_client": "fulmar-console"}
+        server = context.server(*flags_for(context, issuer, SHOP, BOSS, entry=entry), console_client.LISTEN)
+
+        def relay():
+            form = urllib.parse.urlencode(code_for(issuer, "v" * 43))
+            return console_client.Api(server).request("/session/token?issuer=company", form)
+
+        same((sign_in_of(server)["isRelayed"], relay().status), (False, 404))
+
+        entry["discovery_url"] = f"{issuer.url}/.well-known/openid-configuration"
+        flags_for(context, issuer, SHOP, BOSS, entry=entry)
+
+        until(lambda: (told := sign_in_of(server))["isRelayed"] and told["tokenEndpoint"], 15, "the page is told")
+        answer = relay()
+        check(answer.status == 200 and answer.json["id_token"], answer.body)
+
+
 @case("issuers: the server adds console_secret to a sign-in and to nothing else, and shows it nowhere", gate=True)
 def _(context):
     with Google(context.dir / "issuer") as issuer:

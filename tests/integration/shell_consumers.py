@@ -277,7 +277,7 @@ def _(context):
         '{"body": 7}': "'body'",
         '{"body": "a", "messagegroup": "m"}': "no field is called 'messagegroup'",
         '{"body": "a", "keys": [1]}': "'keys'",
-        '{"body": "a", "properties": {"a": null}}': "'properties'",
+        '{"body": "a", "properties": {"a": 1}}': "'properties'",
         '{"body": "a", "priority": 4294967297}': "'priority'",
         '{"body": "edited", "bodyBase64": "YQ=="}': "differ",
         '{"bodyBase64": "*"}': "Base64",

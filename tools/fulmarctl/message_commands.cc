@@ -85,9 +85,8 @@ absl::Status SendEachLine(Session& session, const SendArguments& arguments, bool
 
 absl::Status SendEachJsonLine(Session& session, const SendArguments& arguments, bool json) {
   const auto message_of = [&](const std::string& line) -> absl::StatusOr<client::Message> {
-    FULMAR_ASSIGN_OR_RETURN(client::Message message, MessageOfJson(line));
+    FULMAR_ASSIGN_OR_RETURN(client::Message message, MessageOfJson(line, arguments.keep_ids ? MessageIds::kKept : MessageIds::kNew));
     message.topic = arguments.topic;
-    if (!arguments.keep_ids) message.id.clear();  // With its old id, a dedup window could take the message for a repeated send.
     return message;
   };
   return SendLines(session, {.path = arguments.file, .topic = arguments.topic, .max_line_bytes = kMaxJsonLineBytes, .may_be_ordered = true, .message_of = message_of}, json);
