@@ -8,4 +8,4 @@ set(FULMAR_CLIENT_RULES
   producer/balancers.cc producer/intake.cc producer/lane.cc producer/message_groups.cc producer/open_sends.cc
   producer/outlets.cc producer/packer.cc producer/producer.cc producer/topic_sender.cc
   consumer/call_settler.cc consumer/channels.cc consumer/delivery.cc consumer/expiry.cc consumer/feed.cc consumer/ledger_guard.cc consumer/listening.cc consumer/pull_consumer.cc
-  consumer/push_consumer.cc consumer/queue_reader.cc consumer/simple_consumer.cc consumer/tap.cc)
+  consumer/push_consumer.cc consumer/queue_reader.cc consumer/simple_consumer.cc consumer/slots.cc consumer/tap.cc)

@@ -13,6 +13,9 @@ namespace {
 constexpr Duration kBetweenLooks(2);
 // By default, a server forgets a client after 25 s of silence. So one heartbeat in a row may be lost.
 constexpr Duration kKnownFor = std::chrono::seconds(22);
+// A message that is parked for longer waits for its shard, and must not keep a thread from the other shards.
+constexpr Duration kParkedFillsSlotFor = std::chrono::seconds(5);
+constexpr size_t kWidestWindow = 64;  // that a server grants
 
 // None: the server has to be asked.
 std::optional<Status> KnownStatusOf(const Delivery& delivery, size_t index) {
@@ -30,6 +33,7 @@ bool AreSame(const Filter& a, const Filter& b) { return a.kind == b.kind && a.ex
 std::optional<Window> WindowFor(const PushConsumerOptions& options) {
   constexpr size_t kLeastMessages = 8, kLeastBytes = 1 << 20, kLargestBatchBytes = 4 << 20;
   const PrefetchOptions& limits = options.prefetch;
+  if (!limits.enabled) return Window{1, 1};
   if (limits.max_messages < std::max(kLeastMessages, 2 * options.threads) || limits.max_bytes < kLeastBytes)
     return std::nullopt;
   const size_t batches =
@@ -45,7 +49,8 @@ Feed::Feed(const Env& env, Place from, Filter filter)
       filter_(std::move(filter)),
       window_(WindowFor(env.options)),
       hooks_{std::bind_front(&Feed::Deliver, this), std::bind_front(&Feed::OnBreak, this), [this] { Advance(); },
-             std::bind_front(&ShardClock::Set, &shard_clock_)},
+             std::bind_front(&ShardClock::Set, &shard_clock_),
+             [this] { return env_.slots == nullptr || env_.slots->Admit(*this); }},
       settler_(
           env.session, from_, env.giving_up, [this] { Advance(); }, std::bind_front(&Feed::OnRefusedCall, this)) {}
 
@@ -171,6 +176,7 @@ void Feed::Advance() {
     if (taps_.back().is_receiving()) EndIntroduction(filter_);
   }
   ServeWorkers();
+  if (env_.slots != nullptr) FollowSlots();
   taps_.remove_if([](const Tap& tap) { return tap.is_over(); });
   const size_t messages = held();
   env_.session.statistics().pending += messages - std::exchange(counted_, messages);
@@ -219,16 +225,37 @@ Status Feed::AwaitSure(const DeliveryPtr& delivery, size_t index) {
   });
 }
 
+void Feed::FollowSlots() {
+  size_t filled = working_;
+  for (const DeliveryPtr& one : deliveries_)
+    if (one->is_parked() && one->has_unclaimed() && one->arrival().at + kParkedFillsSlotFor < Now()) --filled;
+  env_.slots->Count(std::exchange(filled_slots_, filled), filled);
+  if (!taps_.empty() && env_.slots->RoomFor(*this) > 0) taps_.back().Widen();
+  for (Tap& tap : taps_) {
+    if (!tap.PrepareHandOver()) continue;
+    const auto keeper = std::ranges::find_if(taps_, [&tap](const Tap& one) { return one.CanTakeOverFrom(tap); });
+    tap.HandOverTo(keeper != taps_.end() ? *keeper : taps_.emplace_front(env_.session, env_.giving_up, hooks_, 1));
+  }
+}
+
 void Feed::Receive() {
   Session& session = env_.session;
   if (!window_ || !session.MayStream(from_) || Now() < wary_until_ || session.presence().settings().client_keeps_order)
     return ReceiveByCall();
+  Window window = *window_;
+  if (env_.slots != nullptr) {
+    // Without room, it still listens until a message has come, since only that gives it a place in the line.
+    const size_t room = env_.slots->RoomFor(*this);
+    if (room == 0 && env_.slots->IsInLine(*this)) return;
+    window.batches = std::clamp<size_t>(room, 1, kWidestWindow);
+  }
   if (HasRoomFor(window_->batches * window_->batch_messages))
-    taps_.emplace_back(session, env_.giving_up, hooks_, window_->batch_messages).Open(from_, filter_, *window_);
+    taps_.emplace_back(session, env_.giving_up, hooks_, window.batch_messages).Open(from_, filter_, window);
 }
 
 void Feed::ReceiveByCall() {
   if (!HasRoomFor(1)) return;
+  if (env_.slots != nullptr) return env_.slots->RoomFor(*this) > 0 ? Call(1) : void();
   const size_t most = env_.options.prefetch.max_messages;
   const size_t room = most - held(), batch = env_.session.presence().settings().receive_batch;
   // While all threads have work, it waits until a call is worth its cost.
@@ -331,7 +358,7 @@ void Feed::LookSoon() {
     Collect();
     // A window of small batches is full long before all threads have work.
     const size_t wanted = 2 * env_.options.threads;
-    if (taps_.empty() || working_ >= wanted) return;
+    if (taps_.empty() || working_ >= wanted || env_.slots != nullptr) return;
     const PrefetchOptions& limits = env_.options.prefetch;
     if (working_ + window_->batch_messages <= limits.max_messages && working_bytes_ < limits.max_bytes)
       taps_.back().Widen();

@@ -12,6 +12,7 @@
 
 #include "services/client/consumer/call_settler.h"
 #include "services/client/consumer/expiry.h"
+#include "services/client/consumer/slots.h"
 #include "services/client/consumer/tap.h"
 
 namespace fulmar::client::internal {
@@ -28,6 +29,7 @@ class Feed {
     Session& session;
     const PushConsumerOptions& options;
     Event& giving_up;  // then no call is repeated any more
+    Slots* slots;      // null if the consumer prefetches
     // Workers must begin the messages in the order of their arrival.
     std::function<void(Feed&, const DeliveryPtr&)> deliver;
     // Parked ones, oldest first. They arrived before all that wait for a worker.
@@ -108,6 +110,7 @@ class Feed {
   void EndIntroduction(const Filter& confirmed);
   void WithdrawFromStreams();
   void ServeWorkers();
+  void FollowSlots();
   void Receive();
   void ReceiveByCall();
   void Call(size_t max_messages);
@@ -141,6 +144,7 @@ class Feed {
   std::list<Asker> askers_;
   size_t working_ = 0, working_bytes_ = 0;  // of their messages that are not collected
   size_t counted_ = 0;                      // its share of Statistics::pending
+  size_t filled_slots_ = 0;
   std::atomic<bool> will_look_ = false, is_paused_ = false, is_abandoned_ = false;
   std::atomic<Duration> topic_ttl_{Duration(0)};
 };

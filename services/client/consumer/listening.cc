@@ -86,6 +86,10 @@ Status Listening::CheckHeld(const ReceivedMessage& message) {
   return job.feed.AwaitSure(job.delivery, *index);
 }
 
+bool Listening::IsLastAttempt(const ReceivedMessage& message) {
+  return current_job_ != nullptr && message.attempt >= current_job_->listening.max_attempts_;
+}
+
 void Listening::PauseChannel(const ReceivedMessage& message, Duration time) {
   if (const std::optional<size_t> index = IndexInRunningCall(message))
     current_job_->delivery->NotePause(*index, std::clamp(time, kShortestPause, kLongestPause));

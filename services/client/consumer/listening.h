@@ -34,6 +34,7 @@ class Listening {
 
   // See the methods of PushConsumer.
   static Status CheckHeld(const ReceivedMessage& message);
+  static bool IsLastAttempt(const ReceivedMessage& message);
   static Status PauseFromListener();
   static void PauseChannel(const ReceivedMessage& message, Duration time);
 

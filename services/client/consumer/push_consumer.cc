@@ -192,9 +192,11 @@ class PushConsumer::Impl {
   Event giving_up_, closed_;
   Channels channels_{*session_, options_.on_lost_channel};
   Listening listening_;
+  Slots slots_{session_->loop(), options_.threads, ForAllFeeds(&Feed::Advance)};
   const Feed::Env env_{*session_,
                        options_,
                        giving_up_,
+                       options_.prefetch.enabled ? nullptr : &slots_,
                        std::bind_front(&Impl::Deliver, this),
                        std::bind_front(&Impl::DeliverAgain, this),
                        [this] { workers_.Hurry(); },
@@ -250,6 +252,7 @@ Outcome PushConsumer::PauseChannel(const ReceivedMessage& message, Duration time
 
 Status PushConsumer::Unsubscribe(const std::string& topic) { return impl_->channels().UnsubscribeTopic(topic); }
 Status PushConsumer::CheckHeld(const ReceivedMessage& message) { return Listening::CheckHeld(message); }
+bool PushConsumer::IsLastAttempt(const ReceivedMessage& message) { return Listening::IsLastAttempt(message); }
 Status PushConsumer::Pause() { return impl_->SetPaused(std::nullopt, true); }
 Status PushConsumer::Pause(const std::string& topic) { return impl_->SetPaused(topic, true); }
 Status PushConsumer::Resume() { return impl_->SetPaused(std::nullopt, false); }

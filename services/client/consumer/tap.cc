@@ -19,6 +19,7 @@ void Tap::Open(const Place& from, const Filter& filter, Window window) {
   from_ = from;
   filter_ = filter;
   window_ = window;
+  has_window_ = is_receiving();
   is_subscribed_ = false;
   silent_since_.reset();
   const auto subscribed = [this, opened = Now()] {
@@ -111,17 +112,42 @@ void Tap::Leave() {
   session_.Cancel(call_);
 }
 
+bool Tap::PrepareHandOver() {
+  if (call_ == 0 || is_receiving() || !has_window_) return false;
+  // A batch that still counts in the window would go back with the untouched ones.
+  for (Batch& batch : batches_)
+    if (batch.is_in_window) Keep(batch);
+  Advance();
+  // A KEEP that arrives later than the keeper's would bring its batch back to this stream.
+  return call_ != 0 && !batches_.empty() && std::ranges::none_of(batches_, &Batch::is_asked_about);
+}
+
+bool Tap::CanTakeOverFrom(const Tap& other) const {
+  return call_ != 0 && !has_window_ && !is_closing_ && from_.address == other.from_.address;
+}
+
+void Tap::HandOverTo(Tap& keeper) {
+  const HandOver hand_over = std::make_shared<bool>();
+  handed_over_ = hand_over;
+  for (Batch& batch : std::exchange(batches_, {})) {
+    batch.hand_over = hand_over;
+    keeper.Keep(keeper.batches_.emplace_back(std::move(batch)));
+  }
+  keeper.call_ == 0 ? keeper.Open(from_, filter_, {}) : keeper.Advance();
+}
+
 void Tap::Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges, std::optional<Duration> pause) {
   batch.is_in_window = false;
   if (outcome) open_ += CountOf(ranges);
-  requests_[++last_sequence_].settlement = {batch.handle, outcome, std::move(ranges), pause};
+  requests_[++last_sequence_] = {.settlement = {batch.handle, outcome, std::move(ranges), pause},
+                                 .hand_over = batch.hand_over};
 }
 
 void Tap::Advance() {
   if (call_ == 0) return;
   WriteRequests();
-  if (!is_receiving() && batches_.empty() && requests_.empty() && !std::exchange(is_closing_, true))
-    session_.rpc().EndWrites(call_);
+  const bool holds_nothing = batches_.empty() && requests_.empty() && handed_over_.expired();
+  if (!is_receiving() && holds_nothing && !std::exchange(is_closing_, true)) session_.rpc().EndWrites(call_);
   session_.loop().Cancel(timer_);
   const Instant now = Now();
   Instant next = EndOfPatience();
@@ -157,6 +183,10 @@ void Tap::OnBatch(EncodedBatch batch) {
   silent_since_.reset();
   Advance();
   if (!is_receiving()) return;
+  if (!hooks_.admit()) {
+    StopReceiving();
+    return hooks_.on_change();
+  }
   std::string handle = std::move(batch.handle);
   batches_.push_back({std::make_shared<Delivery>(std::move(batch)), std::move(handle), new_batches_sure_until_});
   TellWorkers();
@@ -200,6 +230,7 @@ void Tap::OnKept(const Request& request, const Status& status, const Ranges& ref
   for (Batch& batch : batches_) {
     if (batch.handle != request.settlement.handle) continue;
     batch.is_asked_about = false;
+    batch.hand_over.reset();
     batch.sure_until = std::max(batch.sure_until, request.written + kSureFor);
     status.ok() || !refused.empty() ? batch.delivery->Lose(refused) : batch.delivery->LoseAll();
   }

@@ -6,6 +6,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -34,6 +35,7 @@ class Tap {
     std::function<void(const Tap&, const Status&)> on_break;  // while it was receiving
     Task on_change;                                           // may destroy the tap
     std::function<void(std::optional<Time>)> on_time;         // of the shard
+    std::function<bool()> admit;  // False: the batch that has come is left untouched, and the tap stops receiving.
   };
 
   // After `giving_up`, no request is repeated any more. While the settlements of `most_failing` messages fail, it
@@ -58,6 +60,14 @@ class Tap {
   // Also leaves this address, which may be dead.
   void Leave();
 
+  // The shard takes untouched batches back only when their stream ends. So a tap that has stopped receiving can give
+  // its other batches to a tap with a window of 0, and end as soon as the shard has moved them there.
+  // Call this whenever any tap has changed. True: call HandOverTo() now.
+  bool PrepareHandOver();
+  bool CanTakeOverFrom(const Tap& other) const;
+  // `keeper` can take over, or was never opened.
+  void HandOverTo(Tap& keeper);
+
   const Place& from() const { return from_; }
   bool is_receiving() const { return window_.batches > 0; }
   bool was_subscribed() const { return is_subscribed_; }
@@ -67,12 +77,15 @@ class Tap {
   size_t open() const { return open_; }
 
  private:
+  // While a copy exists, the tap that has handed a batch over keeps its stream open.
+  using HandOver = std::shared_ptr<const bool>;
   struct Batch {
     DeliveryPtr delivery;
     std::string handle;
     Instant sure_until;
     bool is_in_window = true;
     bool is_asked_about = false;
+    HandOver hand_over{};  // until the shard has answered a KEEP of this tap
   };
   struct Request {
     Settlement settlement;
@@ -80,6 +93,7 @@ class Tap {
     bool is_repeat = false;  // of one that was answered and counted
     int failures = 0;
     Instant due{}, written{};
+    HandOver hand_over{};  // of its batch
   };
 
   void Add(Batch& batch, std::optional<Outcome> outcome, Ranges ranges, std::optional<Duration> pause = std::nullopt);
@@ -113,9 +127,11 @@ class Tap {
   size_t open_ = 0;
   std::optional<Instant> silent_since_;  // although it owes an answer
   Instant new_batches_sure_until_;
+  HandOver::weak_type handed_over_;
   Loop::Timer timer_;
   int failures_ = 0;
   bool was_refused_ = false;  // a stream has ended with a lasting error, and none has answered since
+  bool has_window_ = false;   // at the shard, where it lasts as long as the stream
   bool is_subscribed_ = false, is_closing_ = false;
 };
 

@@ -76,6 +76,9 @@ using BatchListener = std::function<BatchOutcome(std::span<const ReceivedMessage
 struct PrefetchOptions {
   size_t max_messages = 256;
   size_t max_bytes = 16 << 20;  // of bodies; the answers under way, at most four, may exceed it
+  // False: the consumer takes a message only for a free thread, and leaves all others to the rest of its group. That
+  // costs round trips for each message. Without streams, one message of each shard may still wait for a thread.
+  bool enabled = true;
 };
 
 // The listener is not called for a key for which one has returned kAck before. While somebody else works on the key, or
@@ -115,6 +118,8 @@ class PushConsumer {
   // It asks the server if that has not said so in the last 3 s, and then waits for at most `request_timeout`.
   // Errors: kStale (another member may have it: stop, and return kRetry), kTimeout (nobody can tell now).
   static Status CheckHeld(const ReceivedMessage& message);
+  // For a listener, on its own thread: whether kRetry would make this message a dead letter.
+  static bool IsLastAttempt(const ReceivedMessage& message);
 
   // Adds a topic, or replaces its filter. Returns OK when each shard of the topic knows the filter. After kTimeout
   // the change holds, but a shard may still skip its messages: call this again. After other errors, nothing changes.
