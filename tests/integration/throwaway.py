@@ -184,5 +184,7 @@ def _(context):
 @case("docs/testing.md: the script for Bash works, and its server ends with it", gate=True)
 def _(context):
     write_files_of_the_page(context.dir)
-    subprocess.run(["bash", "-e", "orders.sh"], cwd=context.dir, env=environment_of(context), timeout=120, check=True)
+    subprocess.run(
+        ["bash", "-e", context.dir / "orders.sh"], cwd="/", env=environment_of(context), timeout=120, check=True
+    )
     await_nothing_left(context)

@@ -40,7 +40,8 @@ def run_pytest(language, home, environment):
     (packages,) = pathlib.Path(language.run_file[0]).parents[1].glob("lib/*/site-packages")
     environment |= {"PYTHONPATH": str(packages), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "HOME": str(home)}
     (home / "pytest.ini").touch()  # or it would look for one in the folders above
-    return "1 passed" in run([sys.executable, "-m", "pytest", "test_orders.py"], cwd=home, env=environment)
+    elsewhere = home / "tmp"
+    return "1 passed" in run([sys.executable, "-m", "pytest", home / "test_orders.py"], cwd=elsewhere, env=environment)
 
 
 def run_junit(language, home, environment):
