@@ -156,7 +156,7 @@ absl::Status List(Session& session, const Selection& selection, Listing how) {
         continue;
       }
       const v2::SystemProperties& system = message.system_properties();
-      rows.push_back({system.message_id(), OriginOf(message) + InChannelText(message), system.has_tag() ? system.tag() : "-", absl::StrCat(RedrivesOf(message)),
+      rows.push_back({EscapedText(system.message_id()), OriginOf(message) + InChannelText(message), system.has_tag() ? system.tag() : "-", absl::StrCat(RedrivesOf(message)),
                       absl::StrCat(system.queue_offset()), TimeText(TimeOf(system.store_timestamp())), BytesText(static_cast<uint64_t>(letter.body_bytes())),
                       LetterStateText(letter)});
     }

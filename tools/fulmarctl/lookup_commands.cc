@@ -78,7 +78,7 @@ ordered_json ToJson(const StoredMessage& stored) {
 
 std::string HeadLine(const StoredMessage& stored) {
   const v2::Message& message = stored.message();
-  return absl::StrCat("── ", message.system_properties().message_id(), "  topic ", message.topic().name(), "  ", PlaceText(stored), "  on ", stored.shard(),
+  return absl::StrCat("── ", EscapedText(message.system_properties().message_id()), "  topic ", message.topic().name(), "  ", PlaceText(stored), "  on ", stored.shard(),
                       "  stored ", TimeText(TimeOf(message.system_properties().store_timestamp())), "\n");
 }
 
@@ -112,7 +112,7 @@ absl::Status Get(Session& session, const GetArguments& arguments, bool json) {
 std::vector<std::string> RowOf(const StoredMessage& stored) {
   const v2::Message& message = stored.message();
   const v2::SystemProperties& system = message.system_properties();
-  return {TimeText(TimeOf(system.store_timestamp())), system.message_id(), system.has_tag() ? system.tag() : "-",
+  return {TimeText(TimeOf(system.store_timestamp())), EscapedText(system.message_id()), system.has_tag() ? system.tag() : "-",
           system.keys().empty() ? "-" : absl::StrJoin(system.keys(), ","), PlaceText(stored), BytesText(static_cast<uint64_t>(stored.body_bytes())),
           PreviewText(message.body(), static_cast<size_t>(stored.body_bytes()), kPreviewColumns)};
 }

@@ -170,7 +170,7 @@ void Print(const v2::Message& message, bool json) {
     std::cout << out.dump() << std::endl;  // at once: someone may follow through a pipe
     return;
   }
-  std::cout << "── " << system.message_id() << "  queue " << system.queue_id() << " offset " << system.queue_offset() << "  stored "
+  std::cout << "── " << EscapedText(system.message_id()) << "  queue " << system.queue_id() << " offset " << system.queue_offset() << "  stored "
             << TimeText(TimeOf(system.store_timestamp())) << "  attempt " << system.delivery_attempt() << "\n"
             << ContentText(message) << std::flush;
 }

@@ -74,11 +74,11 @@ std::string ContentText(const v2::Message& message) {
   const v2::SystemProperties& system = message.system_properties();
   std::string out;
   if (system.has_dead_letter_queue()) absl::StrAppend(&out, "   dead letter from topic ", system.dead_letter_queue().topic(), "\n");
-  if (system.has_message_group()) absl::StrAppend(&out, "   message group ", system.message_group(), "\n");
-  if (system.has_lite_topic()) absl::StrAppend(&out, "   channel ", system.lite_topic(), "\n");
-  if (system.has_tag()) absl::StrAppend(&out, "   tag ", system.tag(), "\n");
-  if (system.keys_size() > 0) absl::StrAppend(&out, "   keys ", absl::StrJoin(system.keys(), ", "), "\n");
-  for (const auto& [key, value] : SortedProperties(message)) absl::StrAppend(&out, "   ", key, " = ", value, "\n");
+  if (system.has_message_group()) absl::StrAppend(&out, "   message group ", EscapedText(system.message_group()), "\n");
+  if (system.has_lite_topic()) absl::StrAppend(&out, "   channel ", EscapedText(system.lite_topic()), "\n");
+  if (system.has_tag()) absl::StrAppend(&out, "   tag ", EscapedText(system.tag()), "\n");
+  if (system.keys_size() > 0) absl::StrAppend(&out, "   keys ", EscapedText(absl::StrJoin(system.keys(), ", ")), "\n");
+  for (const auto& [key, value] : SortedProperties(message)) absl::StrAppend(&out, "   ", EscapedText(key), " = ", EscapedText(value), "\n");
   if (const std::optional<std::string> text = BodyText(message)) return absl::StrCat(out, *text, "\n");
   return absl::StrCat(out, "(", BytesText(message.body().size()), IsCompressed(message) ? " of compressed" : " of binary", " data; see them with --output json)\n");
 }

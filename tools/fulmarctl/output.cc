@@ -127,6 +127,22 @@ bool IsPlainText(std::string_view bytes) {
 
 std::string CellText(std::string_view said) { return said.empty() ? "-" : PreviewText(said, said.size(), said.size() + 1); }
 
+std::string EscapedText(std::string_view said) {
+  std::string out;
+  while (!said.empty()) {
+    const size_t length = Utf8Length(said);
+    const std::string_view character = said.substr(0, std::max<size_t>(length, 1));
+    const bool is_control = character < " " || character == "\x7f" || (character >= "\u0080" && character <= "\u009f");
+    if (length > 0 && !is_control) {
+      out += character;
+    } else {
+      for (const char byte : character) absl::StrAppendFormat(&out, "\\x%02x", static_cast<unsigned char>(byte));
+    }
+    said.remove_prefix(character.size());
+  }
+  return out;
+}
+
 std::string DeletionWarning(std::string_view name, std::string_view unconfirmed) {
   if (unconfirmed.empty()) return "";
   return absl::StrCat("warning: a shard has not confirmed the deletion (", unconfirmed, "). It takes '", name,

@@ -42,6 +42,9 @@ bool IsPlainText(std::string_view bytes);
 std::string PreviewText(std::string_view bytes, size_t whole_bytes, size_t columns);
 // What a client has said, whole but on one line, for a table. "-" if it is empty.
 std::string CellText(std::string_view said);
+// An id, tag or other name that a client has chosen. Control characters and bytes that are not UTF-8 are written like \x1b, so it cannot
+// begin a line or steer a terminal.
+std::string EscapedText(std::string_view said);
 
 // A line for a deletion that some shard has not confirmed, for the reason `unconfirmed`. Without a reason: empty.
 std::string DeletionWarning(std::string_view name, std::string_view unconfirmed);

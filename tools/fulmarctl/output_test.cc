@@ -43,6 +43,12 @@ TEST(PreviewTextTest, ShowsTheBeginningOnOneLine) {
   EXPECT_EQ(PreviewText("", 0, 40), "");
 }
 
+TEST(EscapedTextTest, OnlyControlCharactersAndBrokenBytesChange) {
+  EXPECT_EQ(EscapedText("order-17 订单 é\\"), "order-17 订单 é\\");
+  EXPECT_EQ(EscapedText(std::string_view("a\0\n\x1b[2J\x7f", 8)), R"(a\x00\x0a\x1b[2J\x7f)");
+  EXPECT_EQ(EscapedText("\u009b\xff\xe8"), R"(\xc2\x9b\xff\xe8)");
+}
+
 TEST(ExitCodeTest, ScriptsCanTellWhatWentWrong) {
   EXPECT_EQ(ExitCodeOf(absl::OkStatus()), 0);
   EXPECT_EQ(ExitCodeOf(absl::InvalidArgumentError("")), 2);

@@ -58,7 +58,7 @@ absl::Status List(Session& session, const ListArguments& arguments, bool json) {
   }
   std::vector<std::vector<std::string>> rows;
   for (const Transaction& one : all) {
-    rows.push_back({one.id(), one.topic().empty() ? "(deleted)" : one.topic(), one.message_id(), TimeText(TimeOf(one.sent())), absl::StrCat(one.checks()),
+    rows.push_back({one.id(), one.topic().empty() ? "(deleted)" : one.topic(), EscapedText(one.message_id()), TimeText(TimeOf(one.sent())), absl::StrCat(one.checks()),
                     absl::StrCat(one.parked() ? "parked since " : "next check ", TimeText(TimeOf(one.due())))});
   }
   std::cout << Table({"ID", "TOPIC", "MESSAGE", "SENT", "CHECKS", "STATE"}, rows);
