@@ -44,7 +44,7 @@ INTEGRATION = Part(
     "a running server, from outside",
     4800,
     {"release": FOR_INTEGRATION},
-    wants=["grpcurl", "postgresql", "s3", *LANGUAGES, "issuers", "http"],
+    wants=["grpcurl", "postgresql", "s3", *LANGUAGES, "issuers", "http", "supervisors"],
 )
 PREVIOUS = dataclasses.replace(
     INTEGRATION,

@@ -30,11 +30,11 @@ def work(server, command, *options, status=0):
 
 
 @contextlib.contextmanager
-def worker(server, command, *options):
+def worker(server, command, *options, stderr=None):
     # Background jobs inherit an ignored SIGINT.
     words = ["env", "--default-signal", server.context.bin / "fulmarctl", "--endpoint", server.endpoint]
     words += ["receive", "jobs", "--group", "g", "--exec", command, *options]
-    with subprocess.Popen(words, cwd=server.context.dir, start_new_session=True) as process:
+    with subprocess.Popen(words, cwd=server.context.dir, start_new_session=True, stderr=stderr) as process:
         try:
             yield process
         finally:

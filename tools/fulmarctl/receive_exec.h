@@ -22,8 +22,9 @@ struct ExecOptions {
 };
 
 // `receive --exec`: a push consumer that runs the command for each message. So the client library keeps the message
-// invisible, keeps each message group's order, and follows the leaders. After SIGINT or SIGTERM, the programs that run
-// finish first. Errors: a program has failed, or the consumer could not receive when it ended.
+// invisible, keeps each message group's order, and follows the leaders. It takes a message only when it can start the
+// program. After SIGINT or SIGTERM, the programs that run finish first.
+// Errors: a program has failed, or the consumer could not receive when it ended.
 absl::Status ReceiveAndExec(Session& session, const ExecOptions& options);
 
 }  // namespace fulmar::ctl

@@ -48,6 +48,6 @@ StopSignals::~StopSignals() {
   if (has_come()) std::raise(postponed_signal);
 }
 
-bool StopSignals::has_come() const { return postponed_signal != 0; }
+bool StopSignals::has_come() { return postponed_signal != 0; }
 
 }  // namespace fulmar::ctl

@@ -16,7 +16,7 @@ class StopSignals {
   StopSignals(int input_fd, std::function<void()> stop);
   ~StopSignals();
 
-  bool has_come() const;
+  static bool has_come();
 
  private:
   absl::Notification ended_;
