@@ -85,5 +85,5 @@ def _(context):
             server.ctl("send", "t", "--from-json", "--keep-ids", stdin=line)
         named(server, "web-1").send("t", "another body", messageId="order-17")
 
-        same(server.json("topic", "describe", "t")["messages"], 3)
+        same(sum(queue["messages"] for queue in server.json("topic", "describe", "t")["queueStates"]), 3)
         same(sorted(texts(named(server, "").take("t", "g", 3))), [LIKE_A_LIBRARYS, "another body", "order-17"])
