@@ -17,6 +17,8 @@ import time
 
 from agent import AgentError, Message
 
+from .shared_site import UNAVAILABLE
+
 INVISIBLE = "10s"
 PAUSE_SECONDS = 0.3  # after a call that has failed
 NUMBERS = itertools.count(1)
@@ -131,6 +133,7 @@ class ShellWorker:
         self.name, self.topic, self.fail_attempts = f"shell-worker-{next(NUMBERS)}", topic, fail_attempts
         self._jobs = cluster.directory / f"{self.name}.jobs"
         self._jobs.touch()
+        self._is_wanted = True
         job = (
             'read -r number _; echo "$number $MESSAGE_TAG $MESSAGE_ATTEMPT $(date +%s%N)" >>"$0"; '
             f'[ "$MESSAGE_ATTEMPT" -gt {fail_attempts} ]'
@@ -138,10 +141,17 @@ class ShellWorker:
         command = [cluster.binaries / "fulmarctl", "--endpoint", ",".join(cluster.endpoints), "receive", topic]
         command += ["--group", group, "--tag", tags, "--follow", "--parallel", "2"]
         command += ["--exec", shlex.join(["timeout", "60", "sh", "-c", job, str(self._jobs)])]
-        with open(cluster.directory / f"{self.name}.log", "wb") as log:
-            self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self._command, self._log = command, cluster.directory / f"{self.name}.log"
+        self._start()
+
+    def _start(self):
+        with open(self._log, "ab") as log:
+            self._process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def deliveries(self):
+        """As a supervisor would, this also starts a worker again that has found no server at its start."""
+        if self._is_wanted and self._process.poll() == UNAVAILABLE:
+            self._start()
         lines = [line.split() for line in self._jobs.read_text().split("\n")[:-1]]
         return [
             seen(number.encode(), self.topic, tag, int(attempt), int(ns) / 1e6, int(attempt) <= self.fail_attempts)
@@ -149,9 +159,11 @@ class ShellWorker:
         ]
 
     def stop(self):
+        self._is_wanted = False
         self._process.terminate()
         self._process.wait(90)
 
     def kill(self):
+        self._is_wanted = False
         self._process.kill()
         self._process.wait()
