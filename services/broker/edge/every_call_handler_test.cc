@@ -139,7 +139,8 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
       EXPECT_FALSE(refuse_outside);
     }
     {
-      const auto& [client, topic, transaction_id, resolution, by_number] = s.ends.at(0);
+      const auto& [client, topic, transaction_id, resolution, by_number, may_be_answer] = s.ends.at(0);
+      EXPECT_TRUE(may_be_answer) << "it names no source";
       EXPECT_FALSE(by_number.has_value());
       EXPECT_EQ(client, rust);
       EXPECT_EQ(topic, "orders");
