@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/slices.h"
 #include "services/common/base/errors.h"
@@ -15,11 +14,6 @@ namespace {
 
 constexpr int64_t kFewestRowsToExpire = 2000;
 constexpr std::string_view kAnyClient = "http";  // as in the keys that earlier programs have stored for HTTP callers
-
-// Libraries make them of an address, a process id, the time and a counter, so two containers can make the same one.
-bool LooksMadeByLibrary(std::string_view message_id) {
-  return message_id.size() >= 32 && std::all_of(message_id.begin(), message_id.end(), absl::ascii_isxdigit);
-}
 
 }  // namespace
 
@@ -39,7 +33,7 @@ DedupKey MakeDedupKey(std::string_view client_id, std::string_view message_id, s
 
 DedupKey Dedup::KeyOf(const Topic& topic, const ClientRef& client, std::string_view message_id, std::string_view body_digest) const {
   const DedupKey of_client = MakeDedupKey(client.client_id, message_id, body_digest);
-  if (!client.chooses_ids && LooksMadeByLibrary(message_id)) return of_client;
+  if (!client.chooses_ids) return of_client;
   // The window may still hold what an earlier program has stored, which knew only the keys of single clients.
   return FindInWindow(topic, of_client) ? of_client : MakeDedupKey(kAnyClient, message_id, body_digest);
 }

@@ -7,6 +7,7 @@
 
 #include "absl/container/fixed_array.h"
 #include "absl/container/inlined_vector.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/retention/compaction.h"
 #include "services/broker/held/held_handles.h"
@@ -45,9 +46,15 @@ bool FitsOneEntry(const ShardContext& context, size_t records, uint64_t body_byt
   return (records == 1 || log::kRecordHeaderBytes + bytes <= most) && context.log->CanAppend(bytes, log::AppendClass::kUser).ok();
 }
 
+// Libraries make them of an address, a process id, the time and a counter, so two containers can make the same one.
+bool LooksMadeByLibrary(std::string_view message_id) {
+  return message_id.size() >= 32 && std::all_of(message_id.begin(), message_id.end(), absl::ascii_isxdigit);
+}
+
 // Whose repeats a dedup window looks for. A classic producer repeats over a new connection, which has no client id before its first heartbeat.
-ClientRef Repeater(const SendCommand& command, const std::string& client_id) {
-  return {.client_id = command.is_classic ? command.producer_group : client_id, .chooses_ids = command.client.chooses_ids};
+ClientRef Repeater(const SendCommand& command, const std::string& client_id, std::string_view message_id) {
+  if (command.is_classic) return {.client_id = command.producer_group};
+  return {.client_id = client_id, .chooses_ids = command.client.chooses_ids || !LooksMadeByLibrary(message_id)};
 }
 
 // A mixed topic may get one message as several kinds, whose answers differ; and for another time it is another message.
@@ -279,7 +286,7 @@ void Sender::AppendOneByOne(Topic& topic, SendCommand& command, const std::share
       const auto append = [&](std::string keyed, Dedup::Answer done) {
         Append(context_, topic, queue, std::move(keyed), log::Durability::kSync, std::move(done));
       };
-      AppendOnce(topic, Repeater(command, batch->client), batch->outcomes[i].message_id, DedupDigest(command, message), std::move(record), append,
+      AppendOnce(topic, Repeater(command, batch->client, batch->outcomes[i].message_id), batch->outcomes[i].message_id, DedupDigest(command, message), std::move(record), append,
                  [batch, settle, bytes](const absl::StatusOr<Placed>& placed, bool repeat) {
                    if (repeat) batch->CountRepeat(bytes);
                    settle(placed);
@@ -293,7 +300,7 @@ void Sender::AppendOneByOne(Topic& topic, SendCommand& command, const std::share
 bool Sender::IsRepeat(const Topic& topic, const SendCommand& command) const {
   if (topic.definition.dedup_window == absl::ZeroDuration()) return false;
   return std::all_of(command.messages.begin(), command.messages.end(), [&](const NewMessage& message) {
-    return dedup_.Knows(topic, dedup_.KeyOf(topic, Repeater(command, command.client.client_id), message.message_id, DedupDigest(command, message)));
+    return dedup_.Knows(topic, dedup_.KeyOf(topic, Repeater(command, command.client.client_id, message.message_id), message.message_id, DedupDigest(command, message)));
   });
 }
 
@@ -355,7 +362,7 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
     }
     const uint64_t bytes = message.record.size();
     const std::string digest = DedupDigest(command, message);
-    AppendOnce(topic, Repeater(command, batch->client), batch->outcomes[i].message_id, digest, std::move(flat), append,
+    AppendOnce(topic, Repeater(command, batch->client, batch->outcomes[i].message_id), batch->outcomes[i].message_id, digest, std::move(flat), append,
                [batch, settle, bytes](const absl::StatusOr<Placed>& placed, bool repeat) {
                  if (repeat) batch->CountRepeat(bytes);
                  settle(placed);
