@@ -30,11 +30,11 @@ def work(server, command, *options, status=0):
 
 
 @contextlib.contextmanager
-def worker(server, command, *options):
+def worker(server, command, *options, stderr=None):
     # Background jobs inherit an ignored SIGINT.
     words = ["env", "--default-signal", server.context.bin / "fulmarctl", "--endpoint", server.endpoint]
     words += ["receive", "jobs", "--group", "g", "--exec", command, *options]
-    with subprocess.Popen(words, cwd=server.context.dir, start_new_session=True) as process:
+    with subprocess.Popen(words, cwd=server.context.dir, start_new_session=True, stderr=stderr) as process:
         try:
             yield process
         finally:
@@ -277,7 +277,7 @@ def _(context):
         '{"body": 7}': "'body'",
         '{"body": "a", "messagegroup": "m"}': "no field is called 'messagegroup'",
         '{"body": "a", "keys": [1]}': "'keys'",
-        '{"body": "a", "properties": {"a": null}}': "'properties'",
+        '{"body": "a", "properties": {"a": 1}}': "'properties'",
         '{"body": "a", "priority": 4294967297}': "'priority'",
         '{"body": "edited", "bodyBase64": "YQ=="}': "differ",
         '{"bodyBase64": "*"}': "Base64",

@@ -13,6 +13,7 @@
 #include "absl/time/clock.h"
 #include "services/client/protocol/v2_convert.h"
 #include "services/common/base/status.h"
+#include "services/v2/doctor_id.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/message_input.h"
 #include "tools/fulmarctl/message_output.h"
@@ -85,9 +86,8 @@ absl::Status SendEachLine(Session& session, const SendArguments& arguments, bool
 
 absl::Status SendEachJsonLine(Session& session, const SendArguments& arguments, bool json) {
   const auto message_of = [&](const std::string& line) -> absl::StatusOr<client::Message> {
-    FULMAR_ASSIGN_OR_RETURN(client::Message message, MessageOfJson(line));
+    FULMAR_ASSIGN_OR_RETURN(client::Message message, MessageOfJson(line, arguments.keep_ids ? MessageIds::kKept : MessageIds::kNew));
     message.topic = arguments.topic;
-    if (!arguments.keep_ids) message.id.clear();  // With its old id, a dedup window could take the message for a repeated send.
     return message;
   };
   return SendLines(session, {.path = arguments.file, .topic = arguments.topic, .max_line_bytes = kMaxJsonLineBytes, .may_be_ordered = true, .message_of = message_of}, json);
@@ -170,7 +170,7 @@ void Print(const v2::Message& message, bool json) {
     std::cout << out.dump() << std::endl;  // at once: someone may follow through a pipe
     return;
   }
-  std::cout << "── " << system.message_id() << "  queue " << system.queue_id() << " offset " << system.queue_offset() << "  stored "
+  std::cout << "── " << EscapedText(system.message_id()) << "  queue " << system.queue_id() << " offset " << system.queue_offset() << "  stored "
             << TimeText(TimeOf(system.store_timestamp())) << "  attempt " << system.delivery_attempt() << "\n"
             << ContentText(message) << std::flush;
 }
@@ -291,7 +291,7 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
   send->callback([&invocation, send_arguments, body] {
     send_arguments->has_body = body->count() > 0;
     // A dedup window knows a repeated send by its client and its id, and here another process repeats it.
-    if (!send_arguments->id.empty() || send_arguments->keep_ids) invocation.session.client_id = "fulmarctl@given-ids";
+    if (!send_arguments->id.empty() || send_arguments->keep_ids) invocation.session.client_id = v2edge::kGivenIdsClient;
     invocation.run = [&invocation, send_arguments](Session& session) { return Send(session, *send_arguments, invocation.json); };
   });
 
