@@ -111,6 +111,7 @@ void ShardImpl::SaveOffset(ClientRef client, std::string group, QueueName queue,
     // Go's clients say -1 of a queue that they have never read.
     if (!found.ok() || offset < 0) return std::move(done)(found.status());
     const absl::StatusOr<bool> changed = member_queues_.Save(**found, queue, client, offset);
+    if (changed.ok()) pulls_.OnOffsetSaved(**FindQueue(context_, queue.topic, queue.queue));
     if (changed.value_or(false) && context_.options.progress_flush_interval <= absl::ZeroDuration())
       return progress_.WhenKept(std::move(done));
     std::move(done)(changed.status());

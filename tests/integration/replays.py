@@ -71,6 +71,19 @@ def _(context):
     same(rows(server, "lag"), [0])
 
 
+@case("replays: nothing is held back in a queue that has grown")
+def _(context):
+    server = context.server()
+    member = replaying(server)
+    fill(server, 1)
+
+    same(fetch_ahead(member, 50), list(range(51)))
+    member.save("t", 50)
+    same(rows(server, "lag"), [51], "after the old offset")
+    member.save("t", 51)
+    same(rows(server, "lag"), [0])
+
+
 @case("replays: offsets of messages that were fetched before the reset do not count for the replay")
 def _(context):
     server = context.server()

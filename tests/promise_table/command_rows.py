@@ -100,15 +100,32 @@ def suspend(c):
     c.expect("a", "b")
 
 
-@ROWS.row("group reset-offset")
-def reset_back(c):
-    """Running consumers go back to a time or to the beginning."""
+def replay_one_message_of_each_queue(c):
     c.begin()
     time.sleep(0.01)  # store times are whole milliseconds
     between = datetime.datetime.now(datetime.UTC).isoformat()
     time.sleep(0.01)
     c.expect(*c.send("a", "b"))
     c.ctl("group", "reset-offset", c.group, "--topic", c.topic, "--time", between)
+
+
+def lag_ends_with_the_next_message(c):
+    replay_one_message_of_each_queue(c)
+    c.wait("a", "b")
+    c.expect(*c.send("c", "d"))
+    c.ctl("group", "reset-offset", c.group, "--topic", c.topic, "--to", "earliest")
+    c.expect("first 0", "first 1", "a", "b", "c", "d")
+
+
+ONE_MESSAGE = (
+    "A [replay of a single message](limits.md#a-replay-stays-in-the-lag) stays in the lag until its queue gets another."
+)
+
+
+@ROWS.row("group reset-offset", notes=[limit([LITE], ONE_MESSAGE, lag_ends_with_the_next_message)])
+def reset_back(c):
+    """Running consumers go back to a time or to the beginning."""
+    replay_one_message_of_each_queue(c)
     c.expect("a", "b")
     c.ctl("group", "reset-offset", c.group, "--topic", c.topic, "--to", "earliest")
     c.expect("first 0", "first 1", "a", "b")

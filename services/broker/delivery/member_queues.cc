@@ -77,6 +77,7 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
     return queue;
   }
   const bool offsets_are_true = outdated->second.topic_id == queue->queue.id.topic_id && !HasChosenStart(*queue);
+  const ResetFence::Old old = outdated->second.offsets;
   outdated_.erase(outdated);
   Loan& loan = loans_[KeyOf(*queue)];
   if (offsets_are_true) {
@@ -89,7 +90,7 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::Enter(Group& group, const QueueNa
     queue->ResetTo(context_, queue->queue.counters.min);
     changes_.Changed(*queue);
   }
-  Moved(*queue);
+  Moved(*queue, old);
   return queue;
 }
 
@@ -574,17 +575,29 @@ void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
 
 // ---- resets
 
+// An old offset lies between the last one that was saved and the end of what was given.
+ResetFence::Old MemberQueues::OffsetsIn(const Loan& loan) {
+  ResetFence::Old old{.lowest = loan.saved, .highest = loan.given_to < 0 ? INT64_MAX : loan.given_to};
+  for (const auto& [client_id, given] : loan.given_to_member) old.highest = std::max(old.highest, given.next);
+  return old;
+}
+
 void MemberQueues::Moved(SubscribedQueue& queue) {
+  const auto loan = loans_.find(KeyOf(queue));
+  Moved(queue, loan == loans_.end() ? kUnknownOffsets : OffsetsIn(loan->second));
+}
+
+void MemberQueues::Moved(SubscribedQueue& queue, ResetFence::Old old) {
   consumers_.KeepStart(queue.subscription);
   KeepPlace(queue);
   if (!loans_.contains(KeyOf(queue)) && !members_.MayHave(*queue.subscription.group)) return;
   Loan& loan = loans_[KeyOf(queue)];
-  // An old offset lies between the last one that was saved and the end of what was given. If that tells nothing, we
-  // trust only the offset after the first message.
-  const int64_t place = queue.progress.cursor(), saved = std::exchange(loan.saved, -1), end = queue.queue.counters.next;
-  int64_t given_to = loan.given_to < 0 ? end : loan.given_to;
-  for (const auto& [client_id, given] : loan.given_to_member) given_to = std::max(given_to, given.next);
-  loan.fence.emplace(place, ResetFence::Old{saved > place ? saved : place + 2, std::min(given_to, end)});
+  const int64_t place = queue.progress.cursor();
+  // If the last saved offset tells nothing, only the one after the first message can show that a member follows.
+  if (old.lowest <= place) old.lowest = place + 2;
+  old.highest = std::min(old.highest, queue.queue.counters.next);
+  loan.fence.emplace(place, old);
+  loan.saved = -1;
   loan.chooses = false;
   loan.fence_until_ms = loan.may_pause_until_ms = In(GroupMembers::kSilence);
   loan.tell_at_ms = In(kPullsPause);
@@ -594,7 +607,7 @@ void MemberQueues::Moved(SubscribedQueue& queue) {
 ResetFence::Pause MemberQueues::PauseFor(const SubscribedQueue& queue, const PullCommand& pull) const {
   const auto found = loans_.find(KeyOf(queue));
   if (found == loans_.end() || !found->second.fence || found->second.may_pause_until_ms <= context_.NowMs()) return {};
-  return found->second.fence->PauseFor(pull.client.client_id, pull.offset);
+  return found->second.fence->PauseFor(pull.client.client_id, pull.offset, queue.queue.counters.next);
 }
 
 void MemberQueues::OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted what) {
@@ -603,7 +616,9 @@ void MemberQueues::OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted
       const Loan& loan = it->second;
       if (!loan.note) continue;
       const bool are_true = what == Deleted::kGroup && (!loan.fence || loan.fence->is_followed());
-      outdated_[loan.name] = {.until_ms = In(GroupMembers::kSilence), .topic_id = are_true ? loan.note->topic_id : 0};
+      outdated_[loan.name] = {.until_ms = In(GroupMembers::kSilence),
+                              .topic_id = are_true ? loan.note->topic_id : 0,
+                              .offsets = OffsetsIn(loan)};
     }
   }
 }

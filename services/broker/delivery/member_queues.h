@@ -138,6 +138,9 @@ class MemberQueues {
     int64_t tell_at_ms = INT64_MAX;  // of the reset, if it has not pulled by then
   };
   bool WasGiven(const Loan& loan, const std::string& group, const ClientRef& client, int64_t offset) const;
+  static constexpr ResetFence::Old kUnknownOffsets{.lowest = -1, .highest = INT64_MAX};
+  static ResetFence::Old OffsetsIn(const Loan& loan);
+  void Moved(SubscribedQueue& queue, ResetFence::Old old);
   using Key = std::pair<uint64_t, int32_t>;  // subscription, queue
 
   static Key KeyOf(const SubscribedQueue& queue) { return {queue.subscription.id, queue.queue.id.queue}; }
@@ -180,6 +183,7 @@ class MemberQueues {
     int64_t until_ms = 0;   // they may come with them
     uint32_t topic_id = 0;  // in which these are still true; 0: none
     uint64_t noted_in = 0;  // the Group::number that has its note
+    ResetFence::Old offsets = kUnknownOffsets;
   };
   absl::btree_map<LentQueue, Outdated> outdated_;
   absl::btree_map<LentQueue, LoanNote> unrestored_;

@@ -20,7 +20,6 @@ namespace {
 constexpr size_t kScan = 256, kLeastScan = 32;
 constexpr int64_t kScanOverMs = 2000;  // beyond the time that a pull may wait
 constexpr int64_t kStopMs = 1000;      // clients pull again at once after an empty answer
-constexpr int64_t kLookForOffsetMs = 500;  // clients save every 5 s
 
 const Filter* KnownFilterOf(const PullCommand& pull) { return pull.filter_is == PullCommand::FilterIs::kUnknown ? nullptr : &pull.filter; }
 
@@ -132,7 +131,14 @@ void Pulls::Read(uint64_t id) {
       hold_backs_.OfPull(DefinitionOf(group, pull.command.group), own == nullptr ? nullptr : &own->subscription, pull.command.client, order);
   if (!verdict.lets_pass()) {
     pull.outcome.next_offset = pull.next;
-    if (verdict.look_again_ms > 0) ReadAgainIn(id, verdict.look_again_ms);
+    if (verdict.look_again_ms > 0 && !std::exchange(pull.paused, true)) {
+      context_.After(absl::Milliseconds(verdict.look_again_ms), [this, id] {
+        const auto waited = pulls_.find(id);
+        if (waited == pulls_.end()) return;
+        waited->second->paused = false;
+        Read(id);
+      });
+    }
     return Park(id);
   }
   const absl::StatusOr<std::vector<index::QueueEntry>> chosen = Choose(pull, queue, own);
@@ -294,10 +300,7 @@ void Pulls::Finish(uint64_t id) {
   pull.outcome.next_offset = pull.next;
   if (!pull.outcome.messages.empty()) return Answer(id);
   if (pull.stopped) return Stop(id, *own);
-  if (pull.awaits_offset) {
-    ReadAgainIn(id, kLookForOffsetMs);
-    return Park(id);
-  }
+  if (pull.awaits_offset) return Park(id);
   const absl::StatusOr<Queue*> queue = FindQueue(context_, pull.command.topic, pull.command.queue);
   if (queue.ok() && pull.next < (*queue)->counters.next) {  // all of this slice was filtered out
     // A client that times out would begin at the same offset again. These clients go on after an empty answer.
@@ -387,16 +390,6 @@ void Pulls::ReadSoon(uint64_t id) {
   woken_.push_back(id);
 }
 
-void Pulls::ReadAgainIn(uint64_t id, int64_t ms) {
-  if (std::exchange(pulls_.find(id)->second->paused, true)) return;
-  context_.After(absl::Milliseconds(ms), [this, id] {
-    const auto waited = pulls_.find(id);
-    if (waited == pulls_.end()) return;
-    waited->second->paused = false;
-    Read(id);
-  });
-}
-
 void Pulls::ReadWoken() {
   const common::SliceBudget budget;
   for (size_t left = woken_.size(); left > 0 && !budget.spent(); --left, woken_.pop_front()) {
@@ -414,6 +407,12 @@ void Pulls::Wake(const std::vector<Queue*>& grown) {
     for (auto it = of_queue_.lower_bound({queue->id, 0}); it != of_queue_.end() && it->first == queue->id; ++it) {
       ReadSoon(it->second);  // which does nothing while it reads
     }
+  }
+}
+
+void Pulls::OnOffsetSaved(const Queue& queue) {
+  for (auto it = of_queue_.lower_bound({queue.id, 0}); it != of_queue_.end() && it->first == queue.id; ++it) {
+    if (pulls_.find(it->second)->second->awaits_offset) ReadSoon(it->second);
   }
 }
 

@@ -48,6 +48,8 @@ class Pulls {
 
   // More can be read from these queues.
   void Wake(const std::vector<Queue*>& grown);
+  // That may end the pause of a replay there.
+  void OnOffsetSaved(const Queue& queue);
   // The group may pull again.
   void WakeGroup(const std::string& group);
   void EndAll(const absl::Status& why);
@@ -79,7 +81,6 @@ class Pulls {
   void Read(uint64_t id);
   // In a later step. Many that wait together take turns with the shard's other work.
   void ReadSoon(uint64_t id);
-  void ReadAgainIn(uint64_t id, int64_t ms);
   void ReadWoken();
   // The entries whose bodies are to be read. Moves `pull.next` behind them.
   absl::StatusOr<std::vector<index::QueueEntry>> Choose(Waiting& pull, const Queue& queue, SubscribedQueue* own);

@@ -58,16 +58,17 @@ class ResetFence {
     return true;
   }
 
-  // A quick client in doubt would be back at its old offset before it has saved another one, and stay in doubt until
-  // the next message is sent. So its pulls end one message earlier, provided that it has got a message before that one.
+  // If the queue has not grown, a quick client in doubt would be back at its old offset before it has saved another
+  // one, and stay in doubt until the next message is sent. So its pulls end one message earlier, provided that it has
+  // got a message before that one.
   struct Pause {
     int64_t before = INT64_MAX;
     bool has_messages = false;
   };
-  Pause PauseFor(const std::string& client, int64_t pulls_from) const {
+  Pause PauseFor(const std::string& client, int64_t pulls_from, int64_t queue_end) const {
     const auto known = informed_.find(client);
     if (known == informed_.end() || !known->second.is_in_doubt) return {};
-    if (!MayBeOld(old_.lowest) || pulls_from >= old_.lowest) return {};
+    if (!MayBeOld(queue_end) || pulls_from >= old_.lowest) return {};
     return {.before = old_.lowest - 1, .has_messages = known->second.has_messages};
   }
 
