@@ -26,7 +26,7 @@ enable_testing()
 # The order is the direction of the includes (tools/check_layers holds the rule). A folder that has no CMakeLists.txt is skipped.
 foreach(folder IN ITEMS
     services/common services/common/security services/common/http2 services/common/grpc services/log services/members services/replication services/index services/v2 services/registry services/broker services/classic services/admin
-    services/insight services/console services/messages services/offset services/gateway services/client services/archive services/tier services/backup services/mirror
+    services/insight services/http1 services/console services/messages services/offset services/gateway services/client services/archive services/tier services/backup services/mirror
     services/fulmar tools/fulmarctl tools/bench packaging tests)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})

@@ -7,10 +7,10 @@ fulmar_library(fulmar_broker HOT
   SRCS
     settle/acknowledgements.cc
     base/auto_create.cc
-    groups/background_writes.cc
+    progress/background_writes.cc
     groups/backlog.cc
     retention/capacity.cc
-    groups/claim_keeper.cc
+    progress/claim_keeper.cc
     base/client_table.cc
     groups/consumers.cc
     groups/ending_places.cc
@@ -26,8 +26,8 @@ fulmar_library(fulmar_broker HOT
     delivery/hold_backs.cc
     groups/chosen_starts.cc
     groups/first_lags.cc
-    groups/history_check.cc
-    groups/topic_readers.cc
+    progress/history_check.cc
+    progress/topic_readers.cc
     held/held_ends.cc
     held/held_handles.cc
     lookups.cc
@@ -38,8 +38,8 @@ fulmar_library(fulmar_broker HOT
     groups/orphaned_filters.cc
     groups/priority_order.cc
     held/producers.cc
-    groups/progress_copies.cc
-    groups/progress_flusher.cc
+    progress/progress_copies.cc
+    progress/progress_flusher.cc
     groups/progress_writes.cc
     delivery/pulls.cc
     delivery/queue_changes.cc
@@ -79,12 +79,12 @@ fulmar_library(fulmar_broker HOT
     settle/remedies.cc
     settle/waiting_retries.cc
     shard_remedy_calls.cc
-    groups/group_members.cc
+    members/group_members.cc
     groups/group_start.cc
     groups/reset_mark.cc
     delivery/member_queues.cc
-    groups/loan_notes.cc
-    groups/queue_locks.cc
+    members/loan_notes.cc
+    members/queue_locks.cc
     shard_group_calls.cc
     shard_inspector.cc
     # Retries of a group.
@@ -111,7 +111,7 @@ fulmar_library(fulmar_broker HOT
     groups/fallbacks.cc
     # Subscriptions.
     delivery/stored_subscriptions.cc
-    groups/member_differences.cc
+    members/member_differences.cc
     # Who waits for whom.
     groups/broadcast_starts.cc
     groups/group_survey.cc

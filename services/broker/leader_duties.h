@@ -4,11 +4,11 @@
 #include <utility>
 
 #include "services/broker/delivery/retry_owners.h"
-#include "services/broker/groups/claim_keeper.h"
-#include "services/broker/groups/progress_copies.h"
-#include "services/broker/groups/topic_readers.h"
 #include "services/broker/held/timers.h"
 #include "services/broker/held/transaction_checks.h"
+#include "services/broker/progress/claim_keeper.h"
+#include "services/broker/progress/progress_copies.h"
+#include "services/broker/progress/topic_readers.h"
 #include "services/broker/retention/compaction.h"
 #include "services/broker/retention/retention.h"
 #include "services/broker/retention/topic_retention.h"

@@ -13,7 +13,7 @@
 #include "services/broker/base/store_times.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/group_start.h"
-#include "services/broker/groups/member_differences.h"
+#include "services/broker/members/member_differences.h"
 #include "services/broker/shard_impl.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/common/base/errors.h"

@@ -13,7 +13,7 @@
 #include "services/broker/base/slices.h"
 #include "services/broker/base/store_times.h"
 #include "services/broker/groups/first_lags.h"
-#include "services/broker/groups/member_differences.h"
+#include "services/broker/members/member_differences.h"
 #include "services/broker/shard_impl.h"
 #include "services/common/base/errors.h"
 

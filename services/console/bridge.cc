@@ -37,11 +37,11 @@ const pb::MethodDescriptor* FindMethod(const std::string& path) {
 }
 
 // With GET, the query has what a POST has in its headers and its body.
-std::string CompressionOf(const RequestHead& head) {
+std::string CompressionOf(const http1::RequestHead& head) {
   return absl::AsciiStrToLower(head.method == "GET" ? head.Parameter("compression") : head.Header("content-encoding"));
 }
 
-absl::StatusOr<std::string> MessageInQuery(const RequestHead& head) {
+absl::StatusOr<std::string> MessageInQuery(const http1::RequestHead& head) {
   if (head.Parameter("base64") != "1") return head.Parameter("message");
   std::string bytes;
   if (!absl::WebSafeBase64Unescape(head.Parameter("message"), &bytes))
@@ -49,7 +49,7 @@ absl::StatusOr<std::string> MessageInQuery(const RequestHead& head) {
   return bytes;
 }
 
-std::string MediaTypeOf(const RequestHead& head) {
+std::string MediaTypeOf(const http1::RequestHead& head) {
   if (head.method == "GET") return "application/" + head.Parameter("encoding");
   const std::string header = head.Header("content-type");
   return absl::AsciiStrToLower(absl::StripAsciiWhitespace(std::string_view(header).substr(0, header.find(';'))));
@@ -94,15 +94,15 @@ absl::StatusOr<std::string> AuditTextOf(const pb::Descriptor& type, const std::s
 
 // Over gRPC, a missing right is UNAUTHENTICATED. Here the caller is known by now, and 401 would make the page ask for a
 // new login.
-Response Refusal(const absl::Status& why) {
-  return ErrorResponse(absl::IsUnauthenticated(why) ? absl::PermissionDeniedError(why.message()) : why);
+http1::Response Refusal(const absl::Status& why) {
+  return http1::ErrorResponse(absl::IsUnauthenticated(why) ? absl::PermissionDeniedError(why.message()) : why);
 }
 
 }  // namespace
 
 struct Bridge::Call {
-  ExchangePtr exchange;
-  Visitor visitor;
+  http1::ExchangePtr exchange;
+  http1::Visitor visitor;
   const pb::MethodDescriptor* method;
   std::string media_type;
   bool only_reads;
@@ -120,12 +120,12 @@ bool Bridge::TakesGet(const std::string& path) {
   return method != nullptr && method->options().idempotency_level() == pb::MethodOptions::NO_SIDE_EFFECTS;
 }
 
-void Bridge::Serve(const ExchangePtr& exchange, const Visitor& visitor) {
+void Bridge::Serve(const http1::ExchangePtr& exchange, const http1::Visitor& visitor) {
   const std::string& path = exchange->head().path;
   const pb::MethodDescriptor* const method = FindMethod(path);
   const std::optional<security::Need> need = env_.dispatcher.options().need_of(path);
   if (method == nullptr || !need || *need == security::Need::kService) {
-    return exchange->Answer(ErrorResponse(
+    return exchange->Answer(http1::ErrorResponse(
         absl::UnimplementedError(absl::StrCat("there is no method ", path, "; see docs/http-api.md")), 404));
   }
   const bool is_get = exchange->head().method == "GET";
@@ -135,10 +135,10 @@ void Bridge::Serve(const ExchangePtr& exchange, const Visitor& visitor) {
   if (call.media_type != kJson && call.media_type != kProto) {
     const std::string rule = is_get ? "the parameter encoding must be json or proto"
                                     : absl::StrCat("Content-Type must be ", kJson, " or ", kProto);
-    return exchange->Answer(ErrorResponse(absl::InvalidArgumentError(rule), 415));
+    return exchange->Answer(http1::ErrorResponse(absl::InvalidArgumentError(rule), 415));
   }
   if (const std::string packed = CompressionOf(exchange->head()); !packed.empty() && packed != "identity") {
-    return exchange->Answer(ErrorResponse(
+    return exchange->Answer(http1::ErrorResponse(
         absl::UnimplementedError(absl::StrCat("the request has the encoding '", packed, "'; send it uncompressed")),
         415));
   }

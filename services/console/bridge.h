@@ -6,8 +6,8 @@
 #include "services/common/grpc/rpc_service.h"
 #include "services/common/security/audit_trail.h"
 #include "services/common/threads/executor.h"
-#include "services/console/admission.h"
-#include "services/console/http_server.h"
+#include "services/http1/admission.h"
+#include "services/http1/http_server.h"
 
 namespace fulmar::console {
 
@@ -26,7 +26,7 @@ class Bridge {
   // Whether the method is marked as free of side effects, so that clients may also call it with GET.
   static bool TakesGet(const std::string& path);
 
-  void Serve(const ExchangePtr& exchange, const Visitor& visitor);
+  void Serve(const http1::ExchangePtr& exchange, const http1::Visitor& visitor);
   // No further call reaches the dispatcher.
   void Stop() { stopped_ = true; }
 

@@ -15,14 +15,14 @@ namespace {
 
 constexpr std::string_view kSessionPath = "/session";
 
-Response JsonResponse(const nlohmann::json& body) {
+http1::Response JsonResponse(const nlohmann::json& body) {
   return {.headers = {{"Content-Type", "application/json"}, {"Cache-Control", "no-store"}},
           .body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
 }
 
-HttpServer::Options ConsoleServerOptions() {
+http1::HttpServer::Options ConsoleServerOptions() {
   return {.name = "the web console",
-          .error_response = ErrorResponse,
+          .error_response = http1::ErrorResponse,
           .idle_time = absl::Seconds(10),
           .max_held_bytes = 64 << 20,
           .small_bytes = 96 << 10};
@@ -64,7 +64,7 @@ Console::Console(Options options, Env env)
       env_(env),
       admission_({"console.allow_plaintext", options_.allow_plaintext}, {loop_, env.access, env.clock}),
       bridge_(options_.read_only, {loop_, env.dispatcher, env.access.audit_trail()}),
-      server_(loop_, ConsoleServerOptions(), [this](const ExchangePtr& exchange) { OnRequest(exchange); }) {}
+      server_(loop_, ConsoleServerOptions(), [this](const http1::ExchangePtr& exchange) { OnRequest(exchange); }) {}
 
 Console::~Console() {
   env_.listener.Stop();
@@ -83,25 +83,26 @@ void Console::Stop() {
   common::RunAndWait(loop_, [this] { bridge_.Stop(); });
 }
 
-void Console::OnRequest(const ExchangePtr& exchange) {
-  const RequestHead& head = exchange->head();
+void Console::OnRequest(const http1::ExchangePtr& exchange) {
+  const http1::RequestHead& head = exchange->head();
   const bool is_call = head.method == "POST" || (head.method == "GET" && Bridge::TakesGet(head.path));
   const bool is_page = !is_call && (head.method == "GET" || head.method == "HEAD");
   // The page's files hold no secret. Behind an unknown proxy they must load, so that the page can say what to set.
   const absl::Status ours = is_page ? options_.guards.CheckHost(head) : options_.guards.Check(head);
-  if (!ours.ok()) return exchange->Answer(ErrorResponse(ours));
+  if (!ours.ok()) return exchange->Answer(http1::ErrorResponse(ours));
   if (is_page) return exchange->Answer(ServePage(head, OriginsOfSignIns(env_.access), env_.random));
   if (head.method == "POST" && head.path == TokenRelay::kPath) {
     const absl::Status is_private = admission_.CheckPrivate(options_.guards.SenderOf(head));
     return is_private.ok() ? token_relay_.Serve(exchange) : exchange->Refuse(is_private);
   }
   if (is_call) return OnCall(exchange, options_.guards.SenderOf(head));
-  Response refusal = ErrorResponse(absl::UnimplementedError("pages take GET, and methods of the API take POST"), 405);
+  http1::Response refusal =
+      http1::ErrorResponse(absl::UnimplementedError("pages take GET, and methods of the API take POST"), 405);
   refusal.headers.emplace_back("Allow", "GET, HEAD, POST");
   exchange->Answer(std::move(refusal));
 }
 
-void Console::OnCall(const ExchangePtr& exchange, const Sender& sender) {
+void Console::OnCall(const http1::ExchangePtr& exchange, const http1::Sender& sender) {
   const bool is_session = exchange->head().path == kSessionPath;
   // The page asks this before it shows the login form, which is no failed login.
   if (is_session && admission_.LacksLogin(exchange->head())) {
@@ -109,13 +110,13 @@ void Console::OnCall(const ExchangePtr& exchange, const Sender& sender) {
                                           {"needsTls", !admission_.CheckPrivate(sender).ok()},
                                           {"issuers", SignInsOf(env_.access)}}));
   }
-  admission_.Admit(exchange, sender, [this, exchange, is_session](const Visitor& visitor) {
+  admission_.Admit(exchange, sender, [this, exchange, is_session](const http1::Visitor& visitor) {
     if (is_session) return exchange->Answer(SessionOf(exchange->head(), visitor));
     bridge_.Serve(exchange, visitor);
   });
 }
 
-Response Console::SessionOf(const RequestHead& head, const Visitor& visitor) {
+http1::Response Console::SessionOf(const http1::RequestHead& head, const http1::Visitor& visitor) {
   const security::Caller& caller = visitor.caller;
   const security::Rights rights =
       caller.is_limited() ? *caller.rights() : security::Rights{.pub = {"*"}, .admin = true};

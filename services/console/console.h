@@ -7,11 +7,11 @@
 #include "services/common/system/clock.h"
 #include "services/common/system/random.h"
 #include "services/common/threads/event_loop.h"
-#include "services/console/admission.h"
 #include "services/console/bridge.h"
-#include "services/console/guards.h"
-#include "services/console/http_server.h"
 #include "services/console/token_relay.h"
+#include "services/http1/admission.h"
+#include "services/http1/guards.h"
+#include "services/http1/http_server.h"
 
 namespace fulmar::console {
 
@@ -29,7 +29,7 @@ inline constexpr int kMaxConnections = 256;
 class Console {
  public:
   struct Options {
-    Guards guards;
+    http1::Guards guards;
     bool read_only = true;
     bool allow_plaintext = false;
     std::string version;
@@ -49,16 +49,16 @@ class Console {
   void Stop();
 
  private:
-  void OnRequest(const ExchangePtr& exchange);
-  void OnCall(const ExchangePtr& exchange, const Sender& sender);
-  Response SessionOf(const RequestHead& head, const Visitor& visitor);
+  void OnRequest(const http1::ExchangePtr& exchange);
+  void OnCall(const http1::ExchangePtr& exchange, const http1::Sender& sender);
+  http1::Response SessionOf(const http1::RequestHead& head, const http1::Visitor& visitor);
 
   const Options options_;
   const Env env_;
   common::EventLoop loop_{"console"};
-  Admission admission_;
+  http1::Admission admission_;
   Bridge bridge_;
-  HttpServer server_;
+  http1::HttpServer server_;
   TokenRelay token_relay_{loop_, env_.access};
 };
 

@@ -23,7 +23,7 @@ constexpr std::string_view kPolicy =
 
 std::string Unpacked(std::string_view file) { return common::Gunzip(file, 16 << 20).value_or(""); }
 
-Response Document(std::string_view html, std::vector<std::string> peers, common::Random& random) {
+http1::Response Document(std::string_view html, std::vector<std::string> peers, common::Random& random) {
   peers.insert(peers.begin(), "'self'");
   std::string bytes(16, '\0');
   random.Fill(bytes.data(), bytes.size());
@@ -36,9 +36,9 @@ Response Document(std::string_view html, std::vector<std::string> peers, common:
           .body = absl::StrReplaceAll(Unpacked(html), {{"{nonce}", nonce}})};
 }
 
-Response Asset(const RequestHead& head, std::string_view file, const char* type) {
+http1::Response Asset(const http1::RequestHead& head, std::string_view file, const char* type) {
   const std::string tag = absl::StrCat("W/\"", common::Crc32c(file), "\"");
-  Response response{
+  http1::Response response{
       .headers = {{"Content-Type", type}, {"ETag", tag}, {"Cache-Control", "no-cache"}, {"Vary", "Accept-Encoding"}}};
   if (head.Header("if-none-match") == tag) {
     response.status = 304;
@@ -53,10 +53,11 @@ Response Asset(const RequestHead& head, std::string_view file, const char* type)
 
 }  // namespace
 
-Response ServePage(const RequestHead& head, const std::vector<std::string>& peers, common::Random& random) {
+http1::Response ServePage(const http1::RequestHead& head, const std::vector<std::string>& peers,
+                          common::Random& random) {
   const PageFiles files = EmbeddedPageFiles();
   if (files.html.empty()) {
-    return ErrorResponse(
+    return http1::ErrorResponse(
         absl::NotFoundError("this program was built without the console's page: run tools/build-console, and build "
                             "again. The HTTP API works without it"));
   }
@@ -65,7 +66,7 @@ Response ServePage(const RequestHead& head, const std::vector<std::string>& peer
   if (head.path == "/console.css") return Asset(head, files.style, "text/css; charset=utf-8");
   if (head.path == "/icon.svg") return Asset(head, files.icon, "image/svg+xml");
   if (head.path == "/licenses.txt") return Asset(head, files.licenses, "text/plain; charset=utf-8");
-  return ErrorResponse(
+  return http1::ErrorResponse(
       absl::NotFoundError("there is no such page. The console is at /, and methods of the API take POST"));
 }
 

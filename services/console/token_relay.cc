@@ -29,7 +29,7 @@ std::string FormField(std::string_view name, std::string_view value) {
 
 // It is built anew, so that a caller can ask for no other grant, such as the tokens of the client itself.
 absl::StatusOr<std::string> FormForIssuer(const std::string& given, const security::Issuer& issuer) {
-  RequestHead fields;
+  http1::RequestHead fields;
   fields.query = given;
   const std::string grant = fields.Parameter("grant_type");
   std::vector<const char*> needed;
@@ -48,12 +48,12 @@ absl::StatusOr<std::string> FormForIssuer(const std::string& given, const securi
 }
 
 // The page uses only the ID token and the refresh token, but its library insists on an access token.
-Response AnswerForPage(const absl::StatusOr<security::HttpsAnswer>& answer, const std::string& secret) {
-  if (!answer.ok()) return ErrorResponse(answer.status());
+http1::Response AnswerForPage(const absl::StatusOr<security::HttpsAnswer>& answer, const std::string& secret) {
+  if (!answer.ok()) return http1::ErrorResponse(answer.status());
   const nlohmann::json given = nlohmann::json::parse(answer->body, nullptr, /*allow_exceptions=*/false);
   const bool has_tokens = answer->status == 200 && given.contains("id_token");
   if (!has_tokens && !given.contains("error"))
-    return ErrorResponse(absl::UnavailableError(
+    return http1::ErrorResponse(absl::UnavailableError(
         absl::StrCat("the issuer has answered with status ", answer->status, ", and without an ID token")));
 
   nlohmann::json told = nlohmann::json::object();
@@ -75,12 +75,12 @@ bool TokenRelay::Serves(const security::Issuer& issuer) {
   return !issuer.console_client.empty() && (!issuer.console_secret.empty() || !issuer.discovery_url.empty());
 }
 
-void TokenRelay::Serve(const ExchangePtr& exchange) {
+void TokenRelay::Serve(const http1::ExchangePtr& exchange) {
   exchange->ReadBody(kMaxFormBytes, [this, exchange](const std::string& form) { PassOn(exchange, form); });
 }
 
-void TokenRelay::PassOn(const ExchangePtr& exchange, const std::string& form) {
-  const auto refuse = [&exchange](const absl::Status& why) { exchange->Answer(ErrorResponse(why)); };
+void TokenRelay::PassOn(const http1::ExchangePtr& exchange, const std::string& form) {
+  const auto refuse = [&exchange](const absl::Status& why) { exchange->Answer(http1::ErrorResponse(why)); };
   const std::shared_ptr<const security::Acl> acl = access_.acl();
   if (acl == nullptr) return refuse(absl::NotFoundError("this server has no users"));
   const auto issuer = std::ranges::find(acl->issuers(), exchange->head().Parameter("issuer"), &security::Issuer::name);

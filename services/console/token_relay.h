@@ -11,7 +11,7 @@
 #include "services/common/security/access_control.h"
 #include "services/common/threads/executor.h"
 #include "services/common/threads/pool_executor.h"
-#include "services/console/http_server.h"
+#include "services/http1/http_server.h"
 
 namespace fulmar::console {
 
@@ -30,14 +30,15 @@ class TokenRelay {
 
   // Whether the page must fetch the tokens of this issuer here.
   static bool Serves(const security::Issuer& issuer);
-  void Serve(const ExchangePtr& exchange);
+  void Serve(const http1::ExchangePtr& exchange);
 
  private:
-  void PassOn(const ExchangePtr& exchange, const std::string& form);
+  void PassOn(const http1::ExchangePtr& exchange, const std::string& form);
 
   common::Executor& loop_;
   const security::AccessControl& access_;
-  std::map<uint64_t, ExchangePtr> waiting_;  // only the loop may touch an exchange, so the workers get its number
+  std::map<uint64_t, http1::ExchangePtr>
+      waiting_;  // only the loop may touch an exchange, so the workers get its number
   uint64_t requests_ = 0;
   std::atomic<bool> stops_ = false;
   std::unique_ptr<common::PoolExecutor> workers_;  // the last member, so that its tasks end first

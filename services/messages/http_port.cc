@@ -13,8 +13,8 @@
 #include "services/common/base/cut_text.h"
 #include "services/common/base/errors.h"
 #include "services/common/threads/run_and_wait.h"
-#include "services/console/admission.h"
-#include "services/console/http_server.h"
+#include "services/http1/admission.h"
+#include "services/http1/http_server.h"
 #include "services/messages/call.h"
 #include "services/messages/json_reader.h"
 #include "services/messages/json_writer.h"
@@ -23,7 +23,7 @@
 namespace fulmar::messages {
 namespace {
 
-using console::ExchangePtr;
+using http1::ExchangePtr;
 
 constexpr char kDescriptionPath[] = "/openapi.json", kJsonType[] = "application/json";
 constexpr size_t kMaxSendBytes = 8 << 20;  // a body of 4 MiB has 5.4 MiB in Base64
@@ -32,14 +32,14 @@ constexpr size_t kMaxOtherBytes = 256 << 10;
 // load balancers keep theirs for 600 s, Envoy for an hour, and Amazon's for up to 4,000 s.
 constexpr absl::Duration kIdleTime = absl::Minutes(70);
 
-console::Response JsonResponse(int status, std::string body) {
-  console::Response response{.status = status, .headers = {{"Content-Type", kJsonType}}, .body = std::move(body)};
+http1::Response JsonResponse(int status, std::string body) {
+  http1::Response response{.status = status, .headers = {{"Content-Type", kJsonType}}, .body = std::move(body)};
   if (status == 429 || status == 503 || status == 504) response.headers.emplace_back("Retry-After", "1");
   if (status == 401) response.headers.emplace_back("WWW-Authenticate", R"(Basic realm="Fulmar", charset="UTF-8")");
   return response;
 }
 
-console::Response ErrorResponse(int status, v2::Code reason, std::string_view text) {
+http1::Response ErrorResponse(int status, v2::Code reason, std::string_view text) {
   constexpr size_t kMaxErrorText = 2048;
   v1::Error error;
   error.set_reason(v2::Code_Name(reason));
@@ -47,7 +47,7 @@ console::Response ErrorResponse(int status, v2::Code reason, std::string_view te
   return JsonResponse(status, WriteJson(error));
 }
 
-console::Response ResponseTo(const Outcome& outcome) {
+http1::Response ResponseTo(const Outcome& outcome) {
   const int status = HttpStatusOf(outcome.status.code());
   if (outcome.response == nullptr) return ErrorResponse(status, outcome.status.code(), outcome.status.message());
   return JsonResponse(status, WriteJson(*outcome.response));
@@ -60,25 +60,25 @@ v2::Code CodeOfHttp(int status) {
 }
 
 // For a request that has not become a call.
-console::Response RefusalResponse(const absl::Status& why, std::optional<int> http_status) {
-  const int status = http_status.value_or(console::HttpStatusOf(why));
+http1::Response RefusalResponse(const absl::Status& why, std::optional<int> http_status) {
+  const int status = http_status.value_or(http1::HttpStatusOf(why));
   return ErrorResponse(status, CodeOfHttp(status), why.message());
 }
 
-void RefuseMethod(console::Exchange& exchange, const std::string& allowed) {
-  console::Response response = RefusalResponse(absl::InvalidArgumentError("this path takes " + allowed), 405);
+void RefuseMethod(http1::Exchange& exchange, const std::string& allowed) {
+  http1::Response response = RefusalResponse(absl::InvalidArgumentError("this path takes " + allowed), 405);
   response.headers.emplace_back("Allow", allowed);
   exchange.Answer(std::move(response));
 }
 
 // A browser adds the header Origin to every POST, also where a site has pointed its own name at this address. No page
 // comes from this port, so no origin is ours, and any host name will do.
-bool IsFromWebPage(const console::RequestHead& head) {
+bool IsFromWebPage(const http1::RequestHead& head) {
   return !head.Header("origin").empty() || !head.Header("sec-fetch-site").empty();
 }
 
 // A form cannot send this type either.
-bool HasPlainJson(const console::RequestHead& head) {
+bool HasPlainJson(const http1::RequestHead& head) {
   const std::string type = head.Header("content-type"), encoding = head.Header("content-encoding");
   return absl::EqualsIgnoreCase(type.substr(0, type.find_first_of("; ")), kJsonType) &&
          (encoding.empty() || absl::EqualsIgnoreCase(encoding, "identity"));
@@ -104,11 +104,11 @@ class HttpPort::OnLoop {
     for (int i = 0; i < Service().method_count(); ++i) methods_[PathOf(*Service().method(i))] = Service().method(i);
   }
 
-  console::HttpServer& server() { return server_; }
+  http1::HttpServer& server() { return server_; }
 
  private:
   void OnRequest(const ExchangePtr& exchange) {
-    const console::RequestHead& head = exchange->head();
+    const http1::RequestHead& head = exchange->head();
     if (head.path == kDescriptionPath) {
       if (head.method != "GET" && head.method != "HEAD") return RefuseMethod(*exchange, "GET, HEAD");
       return exchange->Answer(JsonResponse(200, port_.description_));
@@ -133,7 +133,7 @@ class HttpPort::OnLoop {
     }
     const pb::MethodDescriptor* const method = found->second;
     admission_.Admit(
-        exchange, port_.options_.guards.SenderOf(head), [this, exchange, method](const console::Visitor& visitor) {
+        exchange, port_.options_.guards.SenderOf(head), [this, exchange, method](const http1::Visitor& visitor) {
           const bool is_send = method->input_type() == v1::SendRequest::descriptor();
           exchange->ReadBody(
               is_send ? kMaxSendBytes : kMaxOtherBytes,
@@ -141,7 +141,7 @@ class HttpPort::OnLoop {
         });
   }
 
-  void OnRefusal(const console::RequestHead& head, const absl::Status& why, int http_status) {
+  void OnRefusal(const http1::RequestHead& head, const absl::Status& why, int http_status) {
     const auto method = methods_.find(head.path);
     if (method == methods_.end()) return;
     v2::Status status;
@@ -152,7 +152,7 @@ class HttpPort::OnLoop {
     CountRefusal(port_.env_.refusals, *NewRequest(*method->second), origin, status);
   }
 
-  void Serve(console::Exchange& exchange, const pb::MethodDescriptor& method, const console::Visitor& visitor,
+  void Serve(http1::Exchange& exchange, const pb::MethodDescriptor& method, const http1::Visitor& visitor,
              const std::string& body) {
     if (server_.is_stopping()) return exchange.Refuse(absl::UnavailableError("the server is stopping"));
     const std::unique_ptr<pb::Message> request = NewRequest(method);
@@ -181,8 +181,8 @@ class HttpPort::OnLoop {
   const HttpPort& port_;
   common::RpcDispatcher& dispatcher_;
   absl::flat_hash_map<std::string, const pb::MethodDescriptor*> methods_;  // by path
-  console::Admission admission_;
-  console::HttpServer server_;
+  http1::Admission admission_;
+  http1::HttpServer server_;
 };
 
 HttpPort::HttpPort(Options options, Env env)

@@ -6,7 +6,7 @@
 
 #include "services/common/grpc/grpc_server.h"
 #include "services/common/system/clock.h"
-#include "services/console/guards.h"
+#include "services/http1/guards.h"
 #include "services/v2/refusals.h"
 
 namespace fulmar::messages {
@@ -20,7 +20,7 @@ namespace fulmar::messages {
 class HttpPort {
  public:
   struct Options {
-    console::Guards guards;  // only for their proxies
+    http1::Guards guards;  // only for their proxies
     bool allow_plaintext = false;
     size_t max_held_bytes = 0;
     std::string version;

@@ -6,7 +6,7 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
-#include "services/broker/groups/member_differences.h"
+#include "services/broker/members/member_differences.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"

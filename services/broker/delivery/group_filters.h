@@ -18,7 +18,7 @@
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/filter/filter_cache.h"
 #include "services/broker/groups/consumers.h"
-#include "services/broker/groups/group_members.h"
+#include "services/broker/members/group_members.h"
 
 namespace fulmar::broker {
 

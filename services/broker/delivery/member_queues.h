@@ -12,10 +12,10 @@
 #include "services/broker/delivery/delivery.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/groups/consumers.h"
-#include "services/broker/groups/group_members.h"
-#include "services/broker/groups/loan_notes.h"
-#include "services/broker/groups/queue_locks.h"
-#include "services/broker/groups/reset_fence.h"
+#include "services/broker/members/group_members.h"
+#include "services/broker/members/loan_notes.h"
+#include "services/broker/members/queue_locks.h"
+#include "services/broker/members/reset_fence.h"
 
 namespace fulmar::broker {
 

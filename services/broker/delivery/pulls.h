@@ -17,7 +17,7 @@
 #include "services/broker/delivery/delivery.h"
 #include "services/broker/delivery/member_queues.h"
 #include "services/broker/delivery/topic_moves.h"
-#include "services/broker/groups/progress_flusher.h"
+#include "services/broker/progress/progress_flusher.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/base/shard_context.h"
 

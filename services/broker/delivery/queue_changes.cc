@@ -2,7 +2,7 @@
 
 #include "services/broker/delivery/delivery.h"
 #include "services/broker/delivery/retry.h"
-#include "services/broker/groups/progress_flusher.h"
+#include "services/broker/progress/progress_flusher.h"
 
 namespace fulmar::broker {
 

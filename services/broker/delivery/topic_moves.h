@@ -13,7 +13,7 @@
 #include "absl/status/status.h"
 #include "services/broker/base/auto_create.h"
 #include "services/broker/groups/consumers.h"
-#include "services/broker/groups/group_members.h"
+#include "services/broker/members/group_members.h"
 #include "services/broker/groups/group_survey.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/base/shard_context.h"

@@ -1,8 +1,8 @@
 # From the bytes of the protocol to the shard and back.
 
-# Always optimised: otherwise each vector instruction is a call, and tests would spend their time here. Highway includes md5_blocks.cc
+# Always optimised: otherwise each vector instruction is a call, and tests would spend their time here. Highway includes digest/md5_blocks.cc
 # several times, so it is compiled by itself.
-add_library(fulmar_md5_lanes STATIC md5_blocks.cc md5_lanes.cc)
+add_library(fulmar_md5_lanes STATIC digest/md5_blocks.cc digest/md5_lanes.cc)
 target_include_directories(fulmar_md5_lanes PRIVATE ${CMAKE_SOURCE_DIR})
 target_compile_options(fulmar_md5_lanes PRIVATE ${FULMAR_WARNINGS} -O2)
 target_link_libraries(fulmar_md5_lanes PUBLIC fulmar::hwy)
@@ -10,7 +10,7 @@ target_link_libraries(fulmar_md5_lanes PUBLIC fulmar::hwy)
 # Without gRPC.
 fulmar_library(fulmar_broker_bytes
   SRCS
-    body_digest.cc
+    digest/body_digest.cc
     client_of.cc
     data_plane.cc
     delivery_writer.cc
@@ -61,7 +61,7 @@ fulmar_test(broker_edge_shard_test
   SRCS
     client_of_test.cc
     handed_back_test.cc
-    md5_lanes_test.cc
+    digest/md5_lanes_test.cc
     question_turns_test.cc
     send_rounds_test.cc
   DEPS fulmar_broker_edge fulmar_shard_world)

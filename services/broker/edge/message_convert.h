@@ -7,7 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "services/broker/edge/body_digest.h"
+#include "services/broker/edge/digest/body_digest.h"
 #include "services/broker/edge/wire_walk.h"
 #include "services/broker/api/shard.h"
 #include "services/common/base/out_bytes.h"

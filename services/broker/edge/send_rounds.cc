@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "services/broker/edge/md5_lanes.h"
+#include "services/broker/edge/digest/md5_lanes.h"
 
 namespace fulmar::broker {
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "services/broker/api/shard.h"
-#include "services/broker/edge/body_digest.h"
+#include "services/broker/edge/digest/body_digest.h"
 #include "services/common/threads/executor.h"
 
 namespace fulmar::broker {

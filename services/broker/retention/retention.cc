@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "services/broker/base/slices.h"
-#include "services/broker/groups/history_check.h"
-#include "services/broker/groups/loan_notes.h"
-#include "services/broker/groups/progress_copies.h"
+#include "services/broker/progress/history_check.h"
+#include "services/broker/members/loan_notes.h"
+#include "services/broker/progress/progress_copies.h"
 #include "services/broker/retention/carried_channels.h"
 #include "services/broker/retention/inherited_times.h"
 #include "services/common/monitoring/log.h"

@@ -9,7 +9,7 @@
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/delivery/retry.h"
-#include "services/broker/groups/history_check.h"
+#include "services/broker/progress/history_check.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"

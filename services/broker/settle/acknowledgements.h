@@ -11,7 +11,7 @@
 #include "services/broker/base/client_table.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/settle/dead_letters.h"
-#include "services/broker/groups/progress_flusher.h"
+#include "services/broker/progress/progress_flusher.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/state/receipt_handle.h"

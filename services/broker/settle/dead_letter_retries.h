@@ -13,7 +13,7 @@
 #include "services/broker/base/shard_context.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/groups/consumers.h"
-#include "services/broker/groups/progress_flusher.h"
+#include "services/broker/progress/progress_flusher.h"
 #include "services/broker/send/sender.h"
 #include "services/broker/settle/letter_batch.h"
 

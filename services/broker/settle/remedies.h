@@ -13,7 +13,7 @@
 #include "services/broker/delivery/pulls.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/groups/consumers.h"
-#include "services/broker/groups/progress_flusher.h"
+#include "services/broker/progress/progress_flusher.h"
 #include "services/broker/settle/dead_letters.h"
 #include "services/broker/settle/failed_messages.h"
 

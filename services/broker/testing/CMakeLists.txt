@@ -25,22 +25,22 @@ fulmar_test(shard_test HOT
 fulmar_seed_test(shard_test *EveryRepeatIsAnswered* 667491568)
 
 # Random operations against a model; a few seconds of what runs for millions of steps at length.
-fulmar_test(shard_model_test SRCS shard_model.cc shard_model_attempts_test.cc shard_model_clients_test.cc shard_model_members_test.cc shard_model_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_model_test SRCS models/shard_model.cc models/shard_model_attempts_test.cc models/shard_model_clients_test.cc models/shard_model_members_test.cc models/shard_model_test.cc DEPS fulmar_shard_world)
 foreach(seed IN ITEMS 27 300 9509)
   fulmar_seed_test(shard_model_test ShardModelTest.EveryAnswer* ${seed} FULMAR_MODEL_STEPS=600)
 endforeach()
 
 # Retention and overflow of single topics.
-fulmar_test(shard_limits_test HOT SRCS shard_capacity_model_test.cc shard_cleaning_model_test.cc shard_cleaning_test.cc shard_topic_limits_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_limits_test HOT SRCS models/shard_capacity_model_test.cc models/shard_cleaning_model_test.cc shard_cleaning_test.cc shard_topic_limits_test.cc DEPS fulmar_shard_world)
 
 # Logs that were shortened; topics that keep messages for longer than the broker.
-fulmar_test(shard_history_test SRCS ../groups/history_check_test.cc shard_long_retention_test.cc shard_lost_held_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_history_test SRCS ../progress/history_check_test.cc shard_long_retention_test.cc shard_lost_held_test.cc DEPS fulmar_shard_world)
 
 # Changes of topics and groups that meet the retention, late answers and a full disk.
 fulmar_test(shard_definitions_test SRCS ../base/auto_create_test.cc DEPS fulmar_shard_world)
 
 # Broadcast consumers that get a new id at each start.
-fulmar_test(shard_succession_test SRCS shard_succession_model_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_succession_test SRCS models/shard_succession_model_test.cc DEPS fulmar_shard_world)
 
 # A leader that serves while it claims its progress, or that claims it a second time.
 fulmar_test(shard_claim_test SRCS shard_claim_test.cc shard_first_delivery_test.cc DEPS fulmar_shard_world)
@@ -49,7 +49,7 @@ fulmar_test(shard_claim_test SRCS shard_claim_test.cc shard_first_delivery_test.
 fulmar_test(shard_last_message_test SRCS shard_last_message_test.cc DEPS fulmar_shard_world)
 
 # The channels of lite topics.
-fulmar_test(shard_channels_test SRCS shard_channels_model_test.cc shard_channels_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_channels_test SRCS models/shard_channels_model_test.cc shard_channels_test.cc DEPS fulmar_shard_world)
 
 # Work that is done once for a batch; the wrap of serials.
 fulmar_test(shard_batches_test SRCS shard_batches_test.cc DEPS fulmar_shard_world)
@@ -63,7 +63,7 @@ fulmar_test(allocations_test SRCS allocations_test.cc DEPS fulmar_broker_stream 
 fulmar_test(lookups_test SRCS ../lookups_test.cc DEPS fulmar_shard_world)
 
 # Consumption by offset, as classic clients do it.
-fulmar_test(shard_by_offset_test SRCS shard_group_calls_test.cc shard_model_pulls_test.cc shard_pulls_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_by_offset_test SRCS shard_group_calls_test.cc models/shard_model_pulls_test.cc shard_pulls_test.cc DEPS fulmar_shard_world)
 
 # Failed messages of groups with both kinds of members.
 fulmar_test(shard_retries_test SRCS ../settle/waiting_retries_test.cc shard_retries_test.cc DEPS fulmar_shard_world)
@@ -76,7 +76,7 @@ fulmar_test(shard_held_test HOT
     ../state/held_records_test.cc
     shard_timers_test.cc
     shard_transaction_programs_test.cc
-    shard_transactions_model_test.cc
+    models/shard_transactions_model_test.cc
     shard_transactions_test.cc
   DEPS fulmar_shard_world)
 

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
 #include "services/broker/delivery/member_queues.h"
-#include "services/broker/groups/group_members.h"
+#include "services/broker/members/group_members.h"
 #include "services/broker/state/message_retries.h"
 #include "services/broker/testing/shard_world.h"
 #include "services/common/base/errors.h"

@@ -10,7 +10,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/broker/api/shard.h"
-#include "services/broker/edge/body_digest.h"
+#include "services/broker/edge/digest/body_digest.h"
 #include "services/classic/wire/delay_levels.h"
 #include "services/classic/wire/host.h"
 #include "services/classic/wire/properties.h"

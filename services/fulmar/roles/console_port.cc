@@ -14,7 +14,7 @@ absl::Status ConsolePort::Open(Process& process, Role role) {
   const ConsoleOptions& options = process.options().console;
   const bool if_free = options.listen == "auto";
   if (options.listen == "none" || (if_free && role != Role::kStandalone)) return absl::OkStatus();
-  FULMAR_ASSIGN_OR_RETURN(console::Guards guards, console::Guards::Create(options.url, options.proxies));
+  FULMAR_ASSIGN_OR_RETURN(http1::Guards guards, http1::Guards::Create(options.url, options.proxies));
 
   const std::string address = if_free ? "127.0.0.1:9480" : options.listen;
   const absl::StatusOr<common::Listener*> listener = process.server().ListenForHttp1(address, console::kMaxConnections);

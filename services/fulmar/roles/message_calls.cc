@@ -17,7 +17,7 @@ absl::Status MessageCalls::Open(Process& process) {
   const HttpOptions& options = process.options().http;
   const ServerOptions& server = process.options().server;
   if (options.listen.empty()) return absl::OkStatus();
-  FULMAR_ASSIGN_OR_RETURN(console::Guards guards, console::Guards::Create("", options.proxies, "http"));
+  FULMAR_ASSIGN_OR_RETURN(http1::Guards guards, http1::Guards::Create("", options.proxies, "http"));
   const absl::StatusOr<common::Listener*> listener =
       process.server().ListenForHttp1(options.listen, server.max_connections);
   if (!listener.ok()) return Annotate(listener.status(), "http.listen");
