@@ -85,11 +85,11 @@ void Server::Remove(Part& part, Connection& connection) {
   connections_.erase(&connection);
 }
 
-std::vector<Connection*> Server::ConnectionsOf(const Part& part) {
+std::vector<Connection*> Server::ConnectionsOf(const Part& part, Which which) {
   std::vector<Connection*> own;
   const absl::MutexLock lock(&mutex_);
   for (const auto& [connection, entry] : connections_) {
-    if (entry.part == &part) own.push_back(connection);
+    if (entry.part == &part && (which == Which::kAll || entry.gives_way)) own.push_back(connection);
   }
   return own;
 }
@@ -144,14 +144,7 @@ bool Server::ChooseWhoGivesWay() {
 }
 
 void Server::CutChosen(const Part& part) {
-  std::vector<Connection*> chosen;
-  {
-    const absl::MutexLock lock(&mutex_);
-    for (const auto& [connection, entry] : connections_) {
-      if (entry.part == &part && entry.gives_way) chosen.push_back(connection);
-    }
-  }
-  for (Connection* const connection : chosen)
+  for (Connection* const connection : ConnectionsOf(part, Which::kChosen))
     connection->Cut(errors::TooManyRequests("the memory for clients is full, and this client holds most of it"));
 }
 

@@ -74,6 +74,7 @@ class Server {
     std::shared_ptr<void> closed;
     bool gives_way = false;  // its loop is about to cut it
   };
+  enum class Which { kAll, kChosen };  // kChosen: those that give way
 
   Part& Deal();
   bool IsFull() const;
@@ -84,7 +85,7 @@ class Server {
   void Open(Part& part, std::unique_ptr<common::Socket> socket, std::shared_ptr<void> closed);
   void Remove(Part& part, Connection& connection);
   // They can be used until the end of the round, also if they close meanwhile.
-  std::vector<Connection*> ConnectionsOf(const Part& part);
+  std::vector<Connection*> ConnectionsOf(const Part& part, Which which = Which::kAll);
   void Tick(Part& part);
   // Makes room at the end of the round, if too much is held.
   void CheckHeld(Part& part);
