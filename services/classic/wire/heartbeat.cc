@@ -16,16 +16,10 @@ absl::Status BadHeartbeat(std::string_view what) {
   return absl::InvalidArgumentError(absl::StrCat("the heartbeat ", what));
 }
 
-// What has another type counts as absent.
-std::string Text(const Json& object, const char* name) {
-  const auto found = object.find(name);
-  return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
-}
-
 // The C++ client writes the number of an enum's value instead of its name.
 std::string NameOfValue(const Json& object, const char* name, std::initializer_list<const char*> values) {
   const auto found = object.find(name);
-  if (found == object.end() || !found->is_number_integer()) return Text(object, name);
+  if (found == object.end() || !found->is_number_integer()) return TextIn(object, name);
   const auto number = found->get<uint64_t>();
   return number < values.size() ? values.begin()[number] : "";
 }
@@ -38,19 +32,19 @@ const Json& List(const Json& object, const char* name) {
 }
 
 absl::StatusOr<Subscription> ParseSubscription(const Json& json) {
-  Subscription subscription{.topic = json.is_object() ? Text(json, "topic") : ""};
+  Subscription subscription{.topic = json.is_object() ? TextIn(json, "topic") : ""};
   if (subscription.topic.empty()) return BadHeartbeat("has a subscription without a topic");
-  subscription.expression = Text(json, "subString");
-  subscription.is_sql = Text(json, "expressionType") == "SQL92";
+  subscription.expression = TextIn(json, "subString");
+  subscription.is_sql = TextIn(json, "expressionType") == "SQL92";
   if (const auto version = json.find("subVersion"); version != json.end() && version->is_number_integer())
     subscription.version = version->get<int64_t>();
-  if (int64_t version = 0; absl::SimpleAtoi(Text(json, "subVersion"), &version))  // C++ sends it as text
+  if (int64_t version = 0; absl::SimpleAtoi(TextIn(json, "subVersion"), &version))  // C++ sends it as text
     subscription.version = version;
   return subscription;
 }
 
 absl::StatusOr<ConsumerGroup> ParseConsumerGroup(const Json& json) {
-  ConsumerGroup group{.name = json.is_object() ? Text(json, "groupName") : ""};
+  ConsumerGroup group{.name = json.is_object() ? TextIn(json, "groupName") : ""};
   if (group.name.empty()) return BadHeartbeat("has a consumer group without a name");
   group.is_broadcast = NameOfValue(json, "messageModel", {"BROADCASTING", "CLUSTERING"}) == "BROADCASTING";
   group.type = NameOfValue(json, "consumeType", {"CONSUME_ACTIVELY", "CONSUME_PASSIVELY"});
@@ -72,7 +66,7 @@ absl::StatusOr<ConsumerGroup> ParseConsumerGroup(const Json& json) {
 
 absl::StatusOr<Heartbeat> ParseHeartbeat(std::string_view text) {
   FULMAR_ASSIGN_OR_RETURN(const Json json, ParseJsonBody(text, "the heartbeat"));
-  Heartbeat beat{.client_id = Text(json, "clientID")};
+  Heartbeat beat{.client_id = TextIn(json, "clientID")};
   if (beat.client_id.empty()) return BadHeartbeat("has no clientID");
   if (beat.client_id.size() > kMaxClientIdBytes)
     return BadHeartbeat(absl::StrCat("has a clientID of more than ", kMaxClientIdBytes, " bytes"));
@@ -80,7 +74,7 @@ absl::StatusOr<Heartbeat> ParseHeartbeat(std::string_view text) {
   if (producers.size() > kMaxGroups || consumers.size() > kMaxGroups)
     return BadHeartbeat(absl::StrCat("has more than ", kMaxGroups, " groups"));
   for (const Json& producer : producers) {
-    std::string name = producer.is_object() ? Text(producer, "groupName") : "";
+    std::string name = producer.is_object() ? TextIn(producer, "groupName") : "";
     if (!name.empty()) beat.producer_groups.push_back(std::move(name));
   }
   for (const Json& consumer : consumers) {
