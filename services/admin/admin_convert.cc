@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
 #include "services/common/base/status_fields.h"
+#include "services/v2/status_convert.h"
 
 namespace fulmar::admin {
 namespace {
@@ -19,20 +20,6 @@ void SetTime(absl::Time time, google::protobuf::Timestamp* out) {
   out->set_nanos(static_cast<int32_t>(absl::ToInt64Nanoseconds(rest)));
 }
 
-absl::Time TimeOf(const google::protobuf::Timestamp& proto) {
-  return absl::UnixEpoch() + absl::Seconds(proto.seconds()) + absl::Nanoseconds(proto.nanos());
-}
-
-void SetDuration(absl::Duration duration, google::protobuf::Duration* out) {
-  absl::Duration rest;
-  out->set_seconds(absl::IDivDuration(duration, absl::Seconds(1), &rest));
-  out->set_nanos(static_cast<int32_t>(absl::ToInt64Nanoseconds(rest)));
-}
-
-absl::Duration DurationOf(const google::protobuf::Duration& proto) {
-  return absl::Seconds(proto.seconds()) + absl::Nanoseconds(proto.nanos());
-}
-
 void SetQuota(const index::RateQuota& quota, admin::v1::RateQuota* out) {
   out->set_messages(quota.messages);
   out->set_bytes(quota.bytes);
@@ -44,18 +31,18 @@ void TakeQuota(const admin::v1::RateQuota& proto, index::RateQuota& out) {
 }
 
 void SetRetention(const index::Retention& retention, admin::v1::Retention* out) {
-  SetDuration(retention.time, out->mutable_time());
+  *out->mutable_time() = v2edge::ToProto(retention.time);
   out->set_messages(retention.messages);
   out->set_bytes(retention.bytes);
-  SetDuration(retention.unconsumed, out->mutable_unconsumed());
+  *out->mutable_unconsumed() = v2edge::ToProto(retention.unconsumed);
   out->set_latest_of_key(retention.latest_of_key);
 }
 
 void TakeRetention(const admin::v1::Retention& proto, index::Retention& out) {
-  if (proto.has_time()) out.time = DurationOf(proto.time());
+  if (proto.has_time()) out.time = v2edge::FromProto(proto.time());
   if (proto.has_messages()) out.messages = proto.messages();
   if (proto.has_bytes()) out.bytes = proto.bytes();
-  if (proto.has_unconsumed()) out.unconsumed = DurationOf(proto.unconsumed());
+  if (proto.has_unconsumed()) out.unconsumed = v2edge::FromProto(proto.unconsumed());
   if (proto.has_latest_of_key()) out.latest_of_key = proto.latest_of_key();
 }
 
@@ -118,8 +105,8 @@ admin::v1::Topic ToProto(const index::TopicDefinition& topic) {
   for (const std::string& shard : topic.shards) proto.add_shards(shard);
   for (const index::ClosedShard& closed : topic.closed) proto.add_closed_shards(closed.shard);
   SetTime(topic.created, proto.mutable_created());
-  SetDuration(topic.message_ttl, proto.mutable_message_ttl());
-  SetDuration(topic.dedup_window, proto.mutable_dedup_window());
+  *proto.mutable_message_ttl() = v2edge::ToProto(topic.message_ttl);
+  *proto.mutable_dedup_window() = v2edge::ToProto(topic.dedup_window);
   SetQuota(topic.quota, proto.mutable_quota());
   SetRetention(topic.retention, proto.mutable_retention());
   SetCapacity(topic.capacity, proto.mutable_capacity());
@@ -135,7 +122,7 @@ admin::v1::Group ToProto(const index::GroupDefinition& group) {
   proto.set_from(static_cast<admin::v1::StartFrom>(group.from));        // same numbers
   proto.set_max_attempts(group.retry.max_attempts);
   const std::vector<absl::Duration>& delays = group.retry.delays.empty() ? index::DefaultRetryDelays() : group.retry.delays;
-  for (absl::Duration delay : delays) SetDuration(delay, proto.add_retry_delays());
+  for (absl::Duration delay : delays) *proto.add_retry_delays() = v2edge::ToProto(delay);
   SetTime(group.created, proto.mutable_created());
   proto.set_suspended(group.suspended);
   proto.set_mode(static_cast<admin::v1::ConsumeMode>(group.mode));  // same numbers
@@ -162,7 +149,7 @@ admin::v1::DescribeTopicResponse ToProto(const std::string& shard, const broker:
   proto.set_behind_in_order(state.behind_in_order);
   admin::v1::ShardRetention* const retention = proto.add_shard_retentions();
   retention->set_shard(shard);
-  SetDuration(state.retention.server_time, retention->mutable_server_time());
+  *retention->mutable_server_time() = v2edge::ToProto(state.retention.server_time);
   retention->set_server_bytes(state.retention.server_bytes);
   retention->set_removed_early(state.retention.removed_early);
   retention->set_has_old_keys(state.retention.has_old_keys);
@@ -264,8 +251,8 @@ absl::StatusOr<index::TopicDefinition> TopicFrom(const admin::v1::Topic& proto, 
   FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::Durability_IsValid(proto.durability()), proto.name(), "durability", proto.durability(), "sync, async"));
   FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::Replication_IsValid(proto.replication()), proto.name(), "replication", proto.replication(), "quorum, leader"));
   TakeDurability(proto, base.durability);
-  if (proto.has_message_ttl()) base.message_ttl = DurationOf(proto.message_ttl());
-  if (proto.has_dedup_window()) base.dedup_window = DurationOf(proto.dedup_window());
+  if (proto.has_message_ttl()) base.message_ttl = v2edge::FromProto(proto.message_ttl());
+  if (proto.has_dedup_window()) base.dedup_window = v2edge::FromProto(proto.dedup_window());
   TakeQuota(proto.quota(), base.quota);
   TakeRetention(proto.retention(), base.retention);
   if (!admin::v1::Overflow_IsValid(proto.capacity().overflow())) {
@@ -299,7 +286,7 @@ absl::StatusOr<index::GroupDefinition> GroupFrom(const admin::v1::Group& proto, 
   if (proto.retry_delays_size() > 0) {
     base.retry.delays.clear();
     for (const google::protobuf::Duration& delay : proto.retry_delays()) {
-      const absl::Duration value = DurationOf(delay);
+      const absl::Duration value = v2edge::FromProto(delay);
       if (value < absl::ZeroDuration() || value > index::kMaxRetryDelay) {
         return absl::InvalidArgumentError(absl::StrCat("group '", proto.name(), "': retry delay of ", absl::FormatDuration(value), ", expected 0 to ",
                                                        absl::FormatDuration(index::kMaxRetryDelay)));
@@ -327,7 +314,7 @@ absl::StatusOr<broker::ResetOffset> ResetFrom(const admin::v1::ResetGroupOffsetR
       return reset;
     case admin::v1::ResetGroupOffsetRequest::kTime:
       reset.policy = broker::OffsetPolicy::kTime;
-      reset.time = TimeOf(request.time());
+      reset.time = v2edge::FromProto(request.time());
       return reset;
     case admin::v1::ResetGroupOffsetRequest::kOffset:
       if (request.offset() < 0) return absl::InvalidArgumentError(absl::StrCat("offset ", request.offset(), " is negative"));
