@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/state/message_parts.h"
 #include "sodium/crypto_shorthash.h"
 
 namespace fulmar::broker {
@@ -14,21 +15,18 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little, "records are little-endian; add byte swaps for this machine");
 
+using record_layout::Load;
+
 constexpr uint8_t kRecordVersion = 1;
 
 // Where things lie; see the drawing in the header.
-constexpr size_t kTypeAt = 1, kFlagsAt = 2, kTopicIdAt = 4, kQueueAt = 8, kTagHashAt = 12, kOffsetAt = 16, kStoreTimeAt = 24, kBornTimeAt = 32;
-constexpr size_t kSizesAt = 40;
+using record_layout::kTopicIdAt, record_layout::kQueueAt, record_layout::kOffsetAt, record_layout::kStoreTimeAt;
+constexpr size_t kTypeAt = 1, kFlagsAt = 2, kTagHashAt = 12, kBornTimeAt = 32;
+constexpr size_t kSizesAt = record_layout::kLengthsAt;
 constexpr size_t kParts = 7;
 constexpr uint16_t kHasDedupKey = 1, kHasGroup = 2, kHasSender = 4;
 constexpr size_t kMessageHeaderBytes = kSizesAt + kParts * sizeof(uint32_t);
 
-template <class T>
-T Load(std::string_view bytes, size_t at) {
-  T value;
-  std::memcpy(&value, bytes.data() + at, sizeof value);
-  return value;
-}
 template <class T>
 void Store(char* bytes, size_t at, T value) {
   std::memcpy(bytes + at, &value, sizeof value);
