@@ -42,14 +42,20 @@ void SetClaimant(Request& request, index::ShardLog shard, Term term, const std::
   request.mutable_format()->set_applied(shard.applied.value);
 }
 
-absl::Status AddProgress(const v1::ClaimResponse& part, std::vector<QueueProgress>& all) {
-  all.reserve(std::min(part.total(), kMostReservedProgress));
-  for (const std::string& bytes : part.progress()) {
-    absl::StatusOr<QueueProgress> progress = NotOurs(index::DecodeProgress(bytes));
-    if (!progress.ok()) return progress.status();
-    all.push_back(*std::move(progress));
+template <class T>
+absl::Status AddDecoded(const google::protobuf::RepeatedPtrField<std::string>& encoded,
+                        absl::StatusOr<T> (*decode)(std::string_view), std::vector<T>& all) {
+  for (const std::string& bytes : encoded) {
+    absl::StatusOr<T> one = NotOurs(decode(bytes));
+    if (!one.ok()) return one.status();
+    all.push_back(*std::move(one));
   }
   return absl::OkStatus();
+}
+
+absl::Status AddProgress(const v1::ClaimResponse& part, std::vector<QueueProgress>& all) {
+  all.reserve(std::min(part.total(), kMostReservedProgress));
+  return AddDecoded(part.progress(), index::DecodeProgress, all);
 }
 
 }  // namespace
@@ -353,14 +359,7 @@ void OffsetClient::ListTopics(index::Done<std::vector<TopicDefinition>> done) {
   auto all = std::make_shared<std::vector<TopicDefinition>>();
   calls_->Parts<v1::ListTopicsRequest, v1::ListTopicsResponse>(
       "ListTopics", {},
-      [all](const v1::ListTopicsResponse& part) {
-        for (const std::string& bytes : part.topics()) {
-          absl::StatusOr<TopicDefinition> topic = NotOurs(index::DecodeTopic(bytes));
-          if (!topic.ok()) return topic.status();
-          all->push_back(*std::move(topic));
-        }
-        return absl::OkStatus();
-      },
+      [all](const v1::ListTopicsResponse& part) { return AddDecoded(part.topics(), index::DecodeTopic, *all); },
       [all, done = std::move(done)](absl::Status status) mutable {
         if (!status.ok()) return std::move(done)(std::move(status));
         std::move(done)(std::move(*all));
@@ -392,14 +391,7 @@ void OffsetClient::ListGroups(index::Done<std::vector<GroupDefinition>> done) {
   auto all = std::make_shared<std::vector<GroupDefinition>>();
   calls_->Parts<v1::ListGroupsRequest, v1::ListGroupsResponse>(
       "ListGroups", {},
-      [all](const v1::ListGroupsResponse& part) {
-        for (const std::string& bytes : part.groups()) {
-          absl::StatusOr<GroupDefinition> group = NotOurs(index::DecodeGroup(bytes));
-          if (!group.ok()) return group.status();
-          all->push_back(*std::move(group));
-        }
-        return absl::OkStatus();
-      },
+      [all](const v1::ListGroupsResponse& part) { return AddDecoded(part.groups(), index::DecodeGroup, *all); },
       [all, done = std::move(done)](absl::Status status) mutable {
         if (!status.ok()) return std::move(done)(std::move(status));
         std::move(done)(std::move(*all));
