@@ -3,7 +3,6 @@
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/escaping.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/substitute.h"
@@ -36,11 +35,6 @@ SELECT source, queue_offset, message_id, tag, message_group, (extract(epoch FROM
   properties, to_json(keys), body, encode(body_bytes, 'hex'), $0, (extract(epoch FROM stored_at) * 1e6)::bigint
 FROM unnest($$1::bigint[], $$2::bigint[]) WITH ORDINALITY wanted (source, queue_offset, turn)
   JOIN $$T USING (source, queue_offset) ORDER BY turn)sql";
-
-int64_t NumberOf(const std::string& text) {
-  int64_t number = 0;
-  return absl::SimpleAtoi(text, &number) ? number : 0;
-}
 
 template <class... Values>
 std::vector<std::string> Texts(const Values&... values) {

@@ -154,4 +154,9 @@ absl::StatusOr<size_t> Database::Copy(const std::string& sql, size_t lines,
   return copied_;
 }
 
+int64_t NumberOf(const std::string& text) {
+  int64_t number = 0;
+  return absl::SimpleAtoi(text, &number) ? number : 0;
+}
+
 }  // namespace fulmar::archive

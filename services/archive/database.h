@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <vector>
@@ -48,6 +49,9 @@ class Database {
   std::unique_ptr<pg_conn, void (*)(pg_conn*)> connection_;
   size_t copied_ = 0;  // by the last COPY
 };
+
+// The number in a column of a row; 0 for NULL.
+int64_t NumberOf(const std::string& text);
 
 }  // namespace fulmar::archive
 

@@ -1,6 +1,5 @@
 #include "services/archive/row_order.h"
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
 #include "services/archive/tables.h"
@@ -28,17 +27,12 @@ constexpr char kKeysAfterCondition[] = R"sql(
   AND ((extract(epoch FROM stored_at) * 1e6)::bigint, source, queue_offset) > ($4, $5, $6)
 ORDER BY queue_offset LIMIT )sql";
 
-int64_t IntegerOf(const std::string& text) {
-  int64_t number = 0;
-  return absl::SimpleAtoi(text, &number) ? number : 0;
-}
-
 }  // namespace
 
 absl::Status RowOrder::Begin() {
   FULMAR_ASSIGN_OR_RETURN(const Database::Rows sources, database_.Run(WithTables(kSourcesWithRows, table_)));
   for (const std::vector<std::string>& row : sources) {
-    const int64_t source = IntegerOf(row[0]);
+    const int64_t source = NumberOf(row[0]);
     if (source < selection_.source) continue;
     FULMAR_RETURN_IF_ERROR(ReadKeys(source, source == selection_.source ? selection_.offset : -1));
   }
@@ -57,7 +51,7 @@ absl::Status RowOrder::ReadKeys(int64_t source, int64_t after_offset) {
   FULMAR_ASSIGN_OR_RETURN(const Database::Rows rows, database_.Run(query, values));
   std::deque<Key> keys;
   for (const std::vector<std::string>& row : rows)
-    keys.push_back({{IntegerOf(row[1]), source, IntegerOf(row[0])}, IntegerOf(row[2])});
+    keys.push_back({{NumberOf(row[1]), source, NumberOf(row[0])}, NumberOf(row[2])});
   if (keys.empty()) return absl::OkStatus();
   const RowPlace first = keys.front().place;
   ahead_[first] = std::move(keys);
