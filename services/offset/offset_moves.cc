@@ -3,6 +3,7 @@
 #include <map>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/errors.h"
@@ -20,11 +21,6 @@ using index::TopicDefinition;
 namespace {
 
 constexpr size_t kTopicsAtOnce = 256;  // that leave a shard together, so that other changes come between
-
-template <class Range>
-bool Has(const Range& shards, std::string_view shard) {
-  return std::find(shards.begin(), shards.end(), shard) != shards.end();
-}
 
 // `progress`: of one group on that shard.
 bool IsDone(const ClosedShard& closed, const std::vector<index::QueueProgress>& progress, std::string_view instance) {
@@ -111,8 +107,8 @@ absl::StatusOr<std::vector<std::string>> OffsetCore::PlacesFor(const TopicDefini
 absl::Status OffsetCore::CheckShards(const TopicDefinition& topic, const std::vector<std::string>& now) const {
   const std::vector<std::string> known = state_.Shards();
   for (const std::string& shard : topic.shards) {
-    if (Has(now, shard)) continue;
-    if (!Has(known, shard))
+    if (absl::c_linear_search(now, shard)) continue;
+    if (!absl::c_linear_search(known, shard))
       return errors::BadRequest(absl::StrCat("topic '", topic.name, "': there is no shard '", shard, "'; there are: ", absl::StrJoin(known, ", ")));
     if (IsDraining(shard))
       return WithReason(errors::BadRequest(absl::StrCat("topic '", topic.name, "': shard '", shard, "' is being drained")), Reason::kShardIsDrained);
@@ -158,7 +154,7 @@ absl::Status OffsetCore::Move(const TopicDefinition& now, TopicDefinition& topic
     std::erase_if(topic.closed, [&shard](const ClosedShard& closed) { return closed.shard == shard; });
   }
   for (const std::string& shard : now.shards) {
-    if (!Has(topic.shards, shard)) topic.closed.push_back({.shard = shard, .ends = {}});
+    if (!absl::c_linear_search(topic.shards, shard)) topic.closed.push_back({.shard = shard, .ends = {}});
   }
   return absl::OkStatus();
 }
@@ -194,7 +190,7 @@ PlanResult OffsetCore::PlanReport(const HolderReport& report, DefinitionCounters
         AddHolderOfOlderMessages(report, topic);
         break;
       }
-      if (closed != topic.closed.end() || Has(topic.shards, report.shard)) return std::nullopt;
+      if (closed != topic.closed.end() || absl::c_linear_search(topic.shards, report.shard)) return std::nullopt;
       if (IsDraining(report.shard)) {
         topic.closed.push_back({.shard = report.shard, .ends = {}});
       } else {
@@ -282,7 +278,7 @@ void OffsetCore::DrainShard(std::string shard, bool drain, index::DoneStatus don
         if (!appended.ok() || !record.draining) return std::move(done)(std::move(appended));
         auto leaving = std::make_shared<Leaving>();
         for (const TopicDefinition& topic : state_.Topics()) {
-          if (Has(topic.shards, record.shard)) leaving->topics.push_back(topic.name);
+          if (absl::c_linear_search(topic.shards, record.shard)) leaving->topics.push_back(topic.name);
         }
         leaving->done = std::move(done);
         MoveSome(std::move(leaving));
