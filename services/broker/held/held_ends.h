@@ -56,7 +56,6 @@ class HeldEnds {
 
   // Nobody leads any more: those who wait are told why.
   void Clear(const absl::Status& why);
-  int64_t busy() const { return static_cast<int64_t>(busy_.size()); }
 
  private:
   void End(int64_t id);

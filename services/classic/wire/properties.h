@@ -50,7 +50,6 @@ inline constexpr std::string_view kTransactionId = "__transactionId__";
 inline constexpr std::string_view kCluster = "CLUSTER";
 inline constexpr std::string_view kCorrelationId = "CORRELATION_ID";
 inline constexpr std::string_view kReplyToClient = "REPLY_TO_CLIENT";
-inline constexpr std::string_view kMessageType = "MSG_TYPE";
 inline constexpr std::string_view kRetryTopic = "RETRY_TOPIC";
 inline constexpr std::string_view kOriginMessageId = "ORIGIN_MESSAGE_ID";
 inline constexpr std::string_view kMirrored = "FULMAR_MIRRORED";  // where `fulmar mirror` has copied it from
