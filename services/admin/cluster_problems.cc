@@ -5,10 +5,8 @@
 #include <set>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_split.h"
 #include "services/admin/finalizing.h"
 #include "services/admin/problem_causes.h"
 #include "services/common/base/client_roles.h"

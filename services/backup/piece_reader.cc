@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
 #include "services/common/encoding/crc32c.h"
 #include "services/log/storage/recovery.h"

@@ -1,10 +1,8 @@
 #include "services/backup/source_log.h"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
 #include "services/log/format/histories.h"
 #include "services/log/format/segment_names.h"

@@ -1,7 +1,6 @@
 #include "services/insight/insight_handler.h"
 
 #include <algorithm>
-#include <map>
 #include <memory>
 #include <set>
 #include <string>

@@ -8,7 +8,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
 #include "services/admin/admin_convert.h"
 #include "services/admin/lookup_convert.h"
 #include "services/admin/remedy_convert.h"

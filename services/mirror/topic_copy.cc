@@ -6,7 +6,6 @@
 #include <optional>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "services/classic/wire/batch.h"
 #include "services/classic/wire/properties.h"

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/index/deleted.h"

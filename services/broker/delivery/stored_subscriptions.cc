@@ -1,7 +1,6 @@
 #include "services/broker/delivery/stored_subscriptions.h"
 
 #include <algorithm>
-#include <tuple>
 
 #include "services/broker/base/patience.h"
 #include "services/broker/base/slices.h"

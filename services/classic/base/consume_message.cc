@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "absl/strings/numbers.h"
-#include "absl/strings/str_cat.h"
 #include "services/broker/state/message_channel.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/message_retries.h"

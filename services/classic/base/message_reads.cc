@@ -1,7 +1,6 @@
 #include "services/classic/base/message_reads.h"
 
 #include <memory>
-#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"

@@ -8,7 +8,6 @@
 #include "absl/strings/match.h"
 #include "services/classic/base/message_reads.h"
 #include "services/classic/consume/consume_members.h"
-#include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 
 namespace fulmar::classic {

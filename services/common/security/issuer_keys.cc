@@ -4,7 +4,6 @@
 #include <tuple>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::security {

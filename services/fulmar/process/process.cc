@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "fulmar/version.h"
 #include "services/admin/problem_kinds.h"
 #include "services/common/grpc/addressee.h"

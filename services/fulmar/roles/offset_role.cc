@@ -3,7 +3,6 @@
 #include <memory>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "fulmar/version.h"
 #include "services/admin/admin_shardless_handler.h"

@@ -5,7 +5,6 @@
 #include <set>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
 #include "services/mirror/check/stored_users.h"
 #include "services/mirror/definitions.h"
