@@ -156,6 +156,7 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
 void ShardImpl::BeginAdoption() {
   if (!groups_read_.empty()) return;  // it has begun
   context_.claim_mark = context_.serials.mark();
+  clients_.ExpectAll(context_.NowMs());
   members_.Start();
   member_queues_.Start();
 }
@@ -167,7 +168,7 @@ bool ShardImpl::AdoptSome(ClaimedPlaces& places) {
   ServeWaitingReaders([&](const std::string& group) { return places.AdoptGroup(group, adopt, budget); }, budget);
   // This has a budget of its own, so that busy consumers cannot keep the other groups waiting for ever.
   if (!places.AdoptAll(context_, adopt, common::SliceBudget())) return false;
-  consumers_.Adopt({});  // from now on, members have their time to come
+  consumers_.Adopt({});
   claims_again_ = false;
   groups_read_.clear();
   is_current_.clear();
@@ -272,6 +273,7 @@ void ShardImpl::AdoptGroup(const std::string& group, std::vector<index::QueuePro
 
 void ShardImpl::Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed) {
   if (place.topic_id == 0) return;  // it has notes, not progress
+  clients_.ExpectAll(context_.NowMs());
   // A service with older data still has the progress of a deleted subscription, which would bring that back.
   const index::SubscriptionDefinition* const stored =
       context_.state.subscriptions().Find({place.group, place.topic_id});

@@ -5,6 +5,7 @@
 #include "absl/container/btree_set.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/retry_topics.h"
+#include "services/broker/groups/broadcast_starts.h"
 #include "services/broker/queue/delivered_batches.h"
 #include "services/broker/shard_impl.h"
 #include "services/common/base/errors.h"
@@ -69,7 +70,7 @@ void ShardImpl::ClientStream(const ClientRef& client, int delta) {
 
 void ShardImpl::ClientTerminated(const ClientRef& client, const std::string& group) {
   context_.Post([this, client, group] {
-    if (ServesGroups()) channels_.Leave(client, group);
+    if (ServesGroups()) channels_.Leave(ClientHash(client.client_id, client.nonce), group, /*may_return=*/false);
     const uint64_t number = clients_.Find(client);
     if (number == 0) return;
     FULMAR_LOG(kDebug, "client_terminated", {{"group", group}});
@@ -83,13 +84,12 @@ void ShardImpl::ClientTerminated(const ClientRef& client, const std::string& gro
       filters_.ClientsGone({number}, group, absl::ZeroDuration());
     } else if (streaming.empty() &&
                std::all_of(groups.begin(), groups.end(), [&group](const std::string& each) { return each == group; })) {
-      clients_.Remove(client);
-      ClientsGone({number}, RetryTimes::Gone::kSaidSo);
+      ClientsLeft({number});
     } else if (group.empty()) {
       producers_.Remove({number});
     } else {
       clients_.LeaveGroup(number, group);
-      ClientsGone({number}, RetryTimes::Gone::kSaidSo, group);
+      ClientsGone({number}, Presence::kLeft, group);
     }
   });
 }
@@ -97,7 +97,7 @@ void ShardImpl::ClientTerminated(const ClientRef& client, const std::string& gro
 void ShardImpl::SweepClients() {
   if (phase_ == Phase::kStopping || phase_ == Phase::kStopped) return;
   CheckDamage();
-  ClientsGone(clients_.TakeGone(context_.NowMs()), RetryTimes::Gone::kVanished);
+  ClientsGone(clients_.TakeGone(context_.NowMs()), Presence::kVanished);
   retry_.ConnectionsEnded(clients_.TakeCut());
   ExpireDedup();
   RemoveRowsOfDeletedTopics();
@@ -106,7 +106,7 @@ void ShardImpl::SweepClients() {
     SweepMembers();
     channels_.Sweep();
     const auto changed = [this](SubscribedQueue& queue) { queue_changes_.Changed(queue); };
-    consumers_.DecideStarts(changed, [this](Subscription& subscription) { delivery_.Wake(subscription); });
+    consumers_.broadcast_starts().Decide(changed, [this](Subscription& subscription) { delivery_.Wake(subscription); });
     Consumers::Ended ended = consumers_.SweepInstances(changed);
     delivery_.EndOf(ended.subscriptions, errors::MessageNotFound("the client was gone for too long"));
     duties_->progress_copies.OnClientsForgotten(ended.forget);
@@ -121,10 +121,19 @@ void ShardImpl::NoteReceived() {
   retry_.NoteReceived();
 }
 
-void ShardImpl::ClientsGone(const std::vector<uint64_t>& numbers, RetryTimes::Gone how, std::string_view group) {
+void ShardImpl::ClientsLeft(const std::vector<uint64_t>& numbers) {
+  for (const uint64_t number : numbers) {
+    for (const std::string& group : ServesGroups() ? clients_.GroupsOf(number) : std::vector<std::string>())
+      channels_.Leave(clients_.HashOf(number), group, /*may_return=*/true);
+    clients_.Remove(number);
+  }
+  ClientsGone(numbers, Presence::kLeft);
+}
+
+void ShardImpl::ClientsGone(const std::vector<uint64_t>& numbers, Presence how, std::string_view group) {
   if (group.empty()) producers_.Remove(numbers);
   retry_.ClientsGone(numbers, how, group);
-  const bool was_silent = how == RetryTimes::Gone::kVanished;
+  const bool was_silent = how == Presence::kVanished;
   filters_.ClientsGone(numbers, group, was_silent ? context_.options.client_silence : absl::ZeroDuration());
 }
 

@@ -18,7 +18,7 @@ void ShardImpl::TellPlacesBy(TellPlaces tell) {
 // Also while this replica does not lead: it may a moment later, and then knows its members.
 void ShardImpl::Join(GroupMember member) {
   context_.Post([this, member = std::move(member)]() mutable {
-    clients_.Touch(member.client, context_.NowMs());
+    clients_.Beat(member.client, context_.NowMs());
     const bool may_save_nothing = (member.is_broadcast || member.topics.empty()) && member.group != kToolsGroup;
     const std::string group = member.group, client_id = member.client.client_id;
     if (ServesGroups()) filters_.Announced(member);
@@ -49,6 +49,7 @@ void ShardImpl::Leave(uint64_t connection, std::string group, bool said_so) {
     for (const GroupMember& left : members_.Leave(connection, group)) {
       member_queues_.Left(left, said_so);
       filters_.Left(left);
+      if (!members_.IsInAnyGroup(left.client.client_id)) clients_.EndBeats(left.client);
     }
   });
 }

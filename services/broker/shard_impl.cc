@@ -220,6 +220,7 @@ std::unique_ptr<LeaderDuties> ShardImpl::MakeDuties() {
 }
 
 void ShardImpl::Serve(const TopicReaders::Claimed& claimed) {
+  clients_.ExpectAll(context_.NowMs());  // from now on, they have their time to come
   duties_ = MakeDuties();
   duties_->readers.Start(claimed);
   health_ = absl::OkStatus();

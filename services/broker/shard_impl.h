@@ -232,7 +232,9 @@ class ShardImpl final : public Shard, private log::StateMachine {
   bool PausesForHandover() const { return handover_.has_value() && handover_->pauses; }
   void EndHandover(const absl::Status& result);
   void SweepClients();
-  void ClientsGone(const std::vector<uint64_t>& numbers, RetryTimes::Gone how, std::string_view group = "");
+  void ClientsLeft(const std::vector<uint64_t>& numbers);
+  // Tells the rules. `group`: they have left only that one.
+  void ClientsGone(const std::vector<uint64_t>& numbers, Presence how, std::string_view group = "");
   // Before another leader takes over.
   void NoteReceived();
   bool Ready(Need need) const;

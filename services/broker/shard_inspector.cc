@@ -176,11 +176,6 @@ class ShardInspector final : public Inspector {
     return {names.begin(), names.end()};
   }
 
-  static bool IsShown(const Subscription& subscription) {
-    return subscription.in_use() && !subscription.topic->left &&
-           (subscription.instance == nullptr || subscription.instance->here);
-  }
-
   // A classic member of a broadcast group counts as here for a while after it has left. The others are not behind.
   bool HasLeftOthers(const Subscription& subscription) const {
     const std::string& group = subscription.group_name();
@@ -190,7 +185,7 @@ class ShardInspector final : public Inspector {
 
   // Only a broadcast group has several subscriptions for one key. The waits of all of them are reported.
   void KeepFurthestBehind(Subscription& subscription, Detail detail, const std::string& key, Readings& readings) {
-    if (!IsShown(subscription) || HasLeftOthers(subscription)) return;
+    if (!CountsInBacklog(subscription) || subscription.topic->left || HasLeftOthers(subscription)) return;
     const auto [kept, is_first] = readings.try_emplace(key);
     Reading& reading = kept->second;
     if (is_first || UnconsumedOf(subscription) > reading.lag)
@@ -208,8 +203,7 @@ class ShardInspector final : public Inspector {
     return absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(steady_ms);
   }
 
-  // The table keeps a client for a while after its connection has ended, in case it comes back.
-  bool IsConnected(uint64_t client) const { return clients_.Alive(client) && !clients_.HasHungUp(client); }
+  bool IsConnected(uint64_t client) const { return clients_.PresenceOf(client) == Presence::kHere; }
 
   bool IsConnected(const std::string& group, const std::string& client_id) const {
     const auto is_it = [&](uint64_t client) { return IsConnected(client) && clients_.IdOf(client) == client_id; };
@@ -277,7 +271,7 @@ class ShardInspector final : public Inspector {
 
   // Whether no living member has named the topic, or asked for its messages.
   bool HasNoMember(Subscription& subscription) const {
-    if (subscription.instance != nullptr) return false;
+    if (subscription.instance != nullptr) return !subscription.instance->here;
     bool is_named = false;
     members_.ForEachOf(subscription.group_name(), [&](const GroupMember& member) {
       if (member.is_broadcast) return;  // It keeps a position of its own.
@@ -293,10 +287,9 @@ class ShardInspector final : public Inspector {
   }
 
   void AddFronts(const Subscription& subscription, Detail detail, Reading& reading) {
-    constexpr int64_t kReceiverPausesMs = 5000;
     const std::string &group = subscription.group_name(), &topic = subscription.topic_name();
     const bool has_receivers = !subscription.waiting.empty() ||
-                               subscription.activity.HasReceivedAfter(context_.NowMs() - kReceiverPausesMs) ||
+                               subscription.activity.HasReceivedAfter(context_.NowMs() - times::kReturnsMs) ||
                                reading.in_flight > 0;
     // Classic members read each queue by itself. Receivers read all or none, so one queue stands for all of them.
     const bool has_members = members_.Has(group);

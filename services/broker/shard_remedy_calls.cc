@@ -31,9 +31,9 @@ void ShardImpl::ListHoldings(std::string group, Done<std::vector<Holding>> done)
 void ShardImpl::ForgetClient(std::string client_id, Done<bool> done) {
   When(Need::kServe, [this, id = std::move(client_id), done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
-    const std::vector<uint64_t> numbers = clients_.RemoveAll(id);
+    const std::vector<uint64_t> numbers = clients_.FindAll(id);
     remedies_.TakeBackFrom(numbers);
-    ClientsGone(numbers, RetryTimes::Gone::kSaidSo);
+    ClientsLeft(numbers);
     std::move(done)(!numbers.empty());
   });
 }

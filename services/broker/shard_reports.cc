@@ -12,6 +12,7 @@
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/base/store_times.h"
+#include "services/broker/groups/backlog.h"
 #include "services/broker/groups/first_lags.h"
 #include "services/broker/members/member_differences.h"
 #include "services/broker/shard_impl.h"
@@ -53,9 +54,7 @@ class LagsOfGroup {
   void Add(ShardContext& context, const Subscription& subscription) {
     common::CountVisits(1);
     // Nobody is behind where nobody consumes.
-    if (!subscription.in_use() || subscription.topic->left ||
-        (subscription.instance != nullptr && !subscription.instance->here))
-      return;
+    if (!CountsInBacklog(subscription) || subscription.topic->left) return;
     common::CountVisits(subscription.queues().size());
     GroupLag& lag = by_topic_[subscription.topic_name()];
     lag.group = subscription.group_name();

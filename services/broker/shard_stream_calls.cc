@@ -19,8 +19,8 @@ void ShardImpl::EndStream(StreamRef stream, StreamEnd how) {
   context_.Post([this, stream = std::move(stream), how] {
     if (ServesGroups() && stream.auto_renew) retry_.StreamEnded(stream, how);
     filters_.StreamEnded(stream);
-    if (how != StreamEnd::kClosed || clients_.Reachable(clients_.Find(stream.client))) return;
-    if (const uint64_t gone = clients_.Remove(stream.client); gone != 0) ClientsGone({gone}, RetryTimes::Gone::kSaidSo);
+    const uint64_t client = clients_.Find(stream.client);
+    if (how == StreamEnd::kClosed && client != 0 && !clients_.Reachable(client)) ClientsLeft({client});
   });
 }
 

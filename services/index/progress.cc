@@ -35,7 +35,7 @@ constexpr uint8_t kAutoRenew = 1, kWaitingRetry = 2, kAcknowledged = 4, kBatch =
 constexpr std::array<uint8_t, kWithCounts + 1> kKnown = {0, kDeleted, kDeleted | kOrdered, 31, 31, 31};
 constexpr std::array<uint8_t, kWithCounts + 1> kKnownOfMessage = {0, 7, 7, 31, 31, 255};
 constexpr int kOutcomeShift = 5;  // no message waits to count as Outcome::kRetried, so three bits are enough
-constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102, kFailedField = 103, kGroupIdField = 104;
+constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102, kFailedField = 103, kGroupIdField = 104, kWithoutSessionField = 105;
 
 void WriteCounts(const QueueCounts& counts, std::string& bytes) {
   wire::Writer out(bytes);
@@ -79,6 +79,36 @@ void WriteLines(const std::vector<SavedLine>& lines, std::string& bytes) {
   wire::Writer(bytes).BytesIfSet(kLinesField, packed);
 }
 
+void WriteWishes(const std::vector<MemberWish>& wishes, ByteWriter& writer) {
+  writer.Varint(wishes.size());
+  for (const MemberWish& wish : wishes) {
+    writer.U8(wish.sql ? 1 : 0);
+    writer.String(wish.expression);
+    writer.Varint(wish.max_bytes);
+  }
+}
+
+std::vector<MemberWish> ReadWishes(ByteReader& reader) {
+  std::vector<MemberWish> wishes;
+  for (size_t left = reader.Count(3); left > 0 && reader.ok(); --left) {
+    MemberWish& wish = wishes.emplace_back();
+    const uint8_t kind = reader.U8();
+    if (kind > 1) reader.Fail();
+    wish.sql = kind == 1;
+    wish.expression = reader.String();
+    wish.max_bytes = reader.Varint();
+  }
+  return wishes;
+}
+
+void WriteWithoutSession(const std::vector<MemberWish>& wishes, std::string& bytes) {
+  if (wishes.empty()) return;
+  std::string packed;
+  ByteWriter writer(packed);
+  WriteWishes(wishes, writer);
+  wire::Writer(bytes).BytesIfSet(kWithoutSessionField, packed);
+}
+
 void WriteBasis(const QueueProgress& progress, std::string& bytes) {
   wire::Writer out(bytes);
   out.NumberIfSet(kGenerationField, static_cast<int64_t>(progress.generation));
@@ -109,9 +139,10 @@ bool ReadTaggedFields(std::string_view bytes, QueueProgress& progress) {
     if (in.Is(wire::WireType::kVarint) && in.field() == kStartField)
       progress.start = in.varint() == 0 ? absl::InfinitePast() : TimeFromMicros(static_cast<int64_t>(in.varint() - 1));
     if (in.Is(wire::WireType::kBytes) && in.field() == kFailedField) ReadFailed(in.bytes(), progress.in_flight);
-    if (!in.Is(wire::WireType::kBytes) || in.field() != kLinesField) continue;
+    if (!in.Is(wire::WireType::kBytes)) continue;
     ByteReader reader(in.bytes());
-    while (reader.ok() && !reader.rest().empty()) {
+    if (in.field() == kWithoutSessionField) progress.without_session = ReadWishes(reader);
+    while (in.field() == kLinesField && reader.ok() && !reader.rest().empty()) {
       SavedLine& line = progress.lines.emplace_back();
       line.group = reader.U64();
       line.messages = static_cast<int64_t>(reader.Varint());
@@ -179,6 +210,7 @@ void PutIn(QueueProgress& whole, absl::Span<const QueueProgress> changes) {
     whole.generation = copy.generation;
     whole.group_id = copy.group_id;
     whole.start = copy.start;
+    whole.without_session = copy.without_session;
     if (!copy.members.empty()) whole.members = copy.members;  // earlier versions wrote them only in whole copies
   }
   whole.acked = Join(std::move(whole.acked), whole.cursor);
@@ -287,16 +319,12 @@ std::string Encode(const QueueProgress& progress) {
     }
   }
   if (format == kFormat) return bytes;
-  writer.Varint(progress.members.size());
-  for (const MemberWish& member : progress.members) {
-    writer.U8(member.sql ? 1 : 0);
-    writer.String(member.expression);
-    writer.Varint(member.max_bytes);
-  }
+  WriteWishes(progress.members, writer);
   if (progress.counts) WriteCounts(*progress.counts, bytes);
   if (progress.counts) WriteLines(progress.lines, bytes);
   if (progress.counts) WriteBasis(progress, bytes);
   if (progress.counts) WriteFailed(progress.in_flight, bytes);
+  if (progress.counts) WriteWithoutSession(progress.without_session, bytes);
   return bytes;
 }
 
@@ -304,6 +332,7 @@ size_t MaxEncodedBytes(const QueueProgress& progress) {
   constexpr size_t kVarint = 10;
   size_t members = progress.counts ? (kFirstOutcomeField + kOutcomes) * (1 + kVarint) + 4 * (2 + kVarint) + progress.in_flight.size() / 8 + 1 : 0;
   for (const MemberWish& member : progress.members) members += 1 + 2 * kVarint + member.expression.size();
+  for (const MemberWish& wish : progress.without_session) members += 3 + 4 * kVarint + wish.expression.size();
   size_t lines = 2 * kVarint;
   for (const SavedLine& line : progress.lines) lines += (3 + line.offsets.size()) * kVarint;
   return members + 2 + 2 * sizeof(uint32_t) + progress.group.size() + progress.instance.size() + sizeof(int64_t) + 8 * kVarint +
@@ -401,16 +430,8 @@ absl::StatusOr<QueueProgress> DecodeProgress(std::string_view bytes) {
     }
   }
   if (format >= kWithMembers) {
-    const size_t members = reader.Count(3);
-    if (members == 0 && format == kWithMembers) reader.Fail();
-    for (size_t i = 0; i < members && reader.ok(); ++i) {
-      MemberWish& member = progress.members.emplace_back();
-      const uint8_t kind = reader.U8();
-      if (kind > 1) reader.Fail();
-      member.sql = kind == 1;
-      member.expression = reader.String();
-      member.max_bytes = reader.Varint();
-    }
+    progress.members = ReadWishes(reader);
+    if (progress.members.empty() && format == kWithMembers) reader.Fail();
   }
   if (format == kWithCounts && reader.ok()) {
     progress.counts = ReadCounts(reader.rest());

@@ -11,12 +11,20 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "services/broker/api/client_times.h"
 
 namespace fulmar::insight {
 namespace {
 
 // These would remain if the log served again.
 constexpr std::string_view kOwnCauses[] = {"file_refused", "object_storage_fails"};
+
+// Any remedy may name these, and gets them as arguments, in seconds.
+constexpr std::pair<std::string_view, int64_t> kTimes[] = {{"lock_time", broker::times::kLockMs},
+                                                           {"start_time", broker::times::kAwaitsStartMs},
+                                                           {"suspect_time", 2 * broker::times::kAloneMs},
+                                                           {"filter_time", broker::times::kFilterMemoryMs},
+                                                           {"return_time", broker::times::kNextCallMs}};
 
 std::string_view LogOf(const v1::Finding& finding) { return ArgumentOf(finding, "log"); }
 
@@ -53,7 +61,10 @@ std::string Filled(std::string_view text, const Arguments& arguments) {
 
 }  // namespace
 
-v1::Finding FindingOf(const Cause& cause, const Arguments& arguments) {
+v1::Finding FindingOf(const Cause& cause, Arguments arguments) {
+  for (const auto& [name, ms] : kTimes) {
+    if (absl::StrContains(cause.remedy, name)) arguments.emplace(name, absl::StrCat(ms / 1000));
+  }
   v1::Finding finding;
   finding.set_code(cause.code);
   finding.mutable_arguments()->insert(arguments.begin(), arguments.end());

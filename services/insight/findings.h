@@ -22,7 +22,7 @@ struct Cause {
 };
 using Arguments = std::map<std::string, std::string>;
 
-v1::Finding FindingOf(const Cause& cause, const Arguments& arguments);
+v1::Finding FindingOf(const Cause& cause, Arguments arguments);
 v1::Finding FindingOf(const admin::Problem& problem);
 inline bool Is(const v1::Finding& finding, const Cause& cause) { return finding.code() == cause.code; }
 inline bool IsWorse(const v1::Finding& a, const v1::Finding& b) { return a.severity() > b.severity(); }

@@ -65,7 +65,9 @@ constexpr Cause kRetriesUnread{
 constexpr Cause kWaitsForMember{
     "waits_for_member", v1::Finding::DEGRADED,
     "Messages stay unfinished in {topic}, where some may be waiting for a member with another filter.",
-    "Finish the update of the consumers. A filter that no member has any more ends by itself. If the members are meant "
+    "Finish the update of the consumers. `fulmarctl subscription update {group} {topic} --from-members` ends "
+    "each filter that no member has, and skips the messages that wait for it. That includes the filters of callers "
+    "over HTTP; to keep some, declare them with `--tag` instead. If the members are meant "
     "to differ, check that each kind keeps up."};
 constexpr Cause kTooSlow{"too_slow", v1::Finding::DEGRADED,
                          "{topic} gets {in_rate} messages a second, and the consumers finish {done_rate}. The lag is "
@@ -109,7 +111,7 @@ constexpr Cause kMeasuring{
 constexpr Cause kNewLeader{"new_leader", v1::Finding::NOTE,
                            "Messages of {topic} wait for {group} on {shard}, which has just started or got a new "
                            "leader. The group's consumers may not have noticed that yet.",
-                           "Look again in half a minute. Classic consumers need up to 35 seconds."};
+                           "Look again in half a minute. Classic consumers need up to {return_time} s."};
 
 // What the shards hold back. Most of it is as it should be, and ends by itself.
 constexpr Cause kWaitsForPredecessor{
@@ -119,7 +121,7 @@ constexpr Cause kWaitsForPredecessor{
 constexpr Cause kWaitsForStart{
     "waits_for_start", v1::Finding::NOTE,
     "The group keeps an order, so it gets nothing of {topic} until the offset service has said where it starts.",
-    "Check the offset service with `fulmarctl cluster health`. Without it, the group goes on after 30 seconds."};
+    "Check the offset service with `fulmarctl cluster health`. Without it, the group goes on after {start_time} s."};
 constexpr Cause kWaitsForShard{
     "waits_for_shard", v1::Finding::NOTE,
     "{topic} has moved. To keep the order, its new shard delivers nothing until the group has finished the old one.",
@@ -135,19 +137,20 @@ constexpr Cause kTooManyRetries{
 constexpr Cause kSuspect{
     "suspect", v1::Finding::NOTE,
     "Consumers have vanished with a message of {topic}. The one that tries it next gets nothing else meanwhile.",
-    "Wait, for two minutes at most. Check whether a message makes the consumers crash."};
+    "Wait, for {suspect_time} s at most. Check whether a message makes the consumers crash."};
 constexpr Cause kClientQuota{"client_quota", v1::Finding::DEGRADED,
                              "The quota of a consumer's user or client slows down the deliveries from {topic}.",
                              "Raise that quota. The consumer's error message says whose it is."};
 constexpr Cause kExpectsMembers{
     "expects_members", v1::Finding::NOTE,
     "No known filter takes some messages of {topic}. They wait for members that the shard may not have heard of yet.",
-    "Wait. This ends 25 seconds after a change of leader, and two minutes after the topic has got another shard."};
+    "Wait. This ends `broker.client.silence` after a change of leader, and {filter_time} s after the topic has got "
+    "another shard."};
 constexpr Cause kQueueChangesHands{
     "queue_changes_hands", v1::Finding::NOTE,
     "A queue of {topic} is kept for a classic member that does not read it yet, or not any more.",
     "Wait. The member gets it when the other consumers have finished their messages. The lock of a member that is gone "
-    "ends within a minute."};
+    "ends within {lock_time} s."};
 constexpr Cause kUnreadable{
     "unreadable", v1::Finding::DEGRADED,
     "A message of {topic} cannot be read. It stays in the lag, and is tried again every minute.",
@@ -158,34 +161,34 @@ constexpr Cause kNoChannels{"no_channels", v1::Finding::NOTE,
                             "This is usual while lite consumers are idle or stopped. Other consumers do not subscribe "
                             "to channels, and need `fulmarctl group update {group} --channels all`."};
 
-// Returns null for the reasons that have older fields of their own, and for those of later versions.
-const Cause* CauseOfHoldBack(v1::Reading::HoldBack reason) {
-  switch (reason) {
-    case v1::Reading::PREDECESSOR:
-      return &kWaitsForPredecessor;
-    case v1::Reading::START:
-      return &kWaitsForStart;
-    case v1::Reading::EARLIER_SHARD:
-      return &kWaitsForShard;
-    case v1::Reading::TOO_MANY_OUT:
-      return &kTooManyOut;
-    case v1::Reading::TOO_MANY_RETRIES:
-      return &kTooManyRetries;
-    case v1::Reading::SUSPECT:
-      return &kSuspect;
-    case v1::Reading::CLIENT_QUOTA:
-      return &kClientQuota;
-    case v1::Reading::MEMBERS_EXPECTED:
-      return &kExpectsMembers;
-    case v1::Reading::QUEUE_CHANGES_HANDS:
-      return &kQueueChangesHands;
-    case v1::Reading::UNREADABLE:
-      return &kUnreadable;
-    case v1::Reading::NO_CHANNELS:
-      return &kNoChannels;
-    default:
-      return nullptr;
-  }
+constexpr Cause kSubscriberVanished{
+    "subscriber_vanished", v1::Finding::DEGRADED,
+    "Messages wait in channels of {topic} whose subscriber has gone without a word.",
+    "Start a consumer that subscribes to them; `fulmarctl channel list {topic} --group {group} --behind` shows them. "
+    "If nobody needs them, end these subscriptions with `fulmarctl subscription update {group} {topic} "
+    "--from-members`."};
+
+// The reasons that are missing here have older fields of their own, or are of later versions.
+struct OfHoldBack {
+  v1::Reading::HoldBack reason;
+  const Cause& cause;
+  bool excuses_pace = false;  // the consumers could not have been faster
+};
+constexpr OfHoldBack kHoldBacks[] = {{v1::Reading::PREDECESSOR, kWaitsForPredecessor},
+                                     {v1::Reading::START, kWaitsForStart},
+                                     {v1::Reading::EARLIER_SHARD, kWaitsForShard},
+                                     {v1::Reading::TOO_MANY_OUT, kTooManyOut},
+                                     {v1::Reading::TOO_MANY_RETRIES, kTooManyRetries},
+                                     {v1::Reading::SUSPECT, kSuspect},
+                                     {v1::Reading::CLIENT_QUOTA, kClientQuota},
+                                     {v1::Reading::MEMBERS_EXPECTED, kExpectsMembers, true},
+                                     {v1::Reading::QUEUE_CHANGES_HANDS, kQueueChangesHands},
+                                     {v1::Reading::UNREADABLE, kUnreadable},
+                                     {v1::Reading::NO_CHANNELS, kNoChannels},
+                                     {v1::Reading::SUBSCRIBER_VANISHED, kSubscriberVanished, true}};
+
+bool IsHeldBack(const v1::Reading& reading, v1::Reading::HoldBack reason) {
+  return std::ranges::count(reading.held_back(), reason) > 0;
 }
 
 std::string Rounded(double value) { return absl::StrFormat("%.*f", value < 10 ? 1 : 0, value); }
@@ -281,32 +284,60 @@ std::optional<v1::Finding> CauseInPace(const v1::GroupFigures& group, const v1::
   return FindingOf(pace.trend == Pace::Trend::kGrows && gets_more ? kTooSlow : kBehind, seen);
 }
 
-std::optional<v1::Finding> CauseIn(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
-  const v1::Backlog& backlog = reading.backlog();
-  if (backlog.lag() == 0) return std::nullopt;
+// What the consumers of one topic show.
+struct Signs {
+  const v1::GroupFigures& group;
+  const v1::Reading& reading;
+  absl::Time now;
+  std::optional<v1::Finding> unread, pace;
+};
+using Verdict = std::optional<v1::Finding>;
+
+// The first rule that finds a cause is the answer.
+constexpr Verdict (*kRanking[])(const Signs&) = {
+    // Nobody asks for messages, so a failed one does not come either.
+    [](const Signs& signs) { return signs.reading.backlog().done_rate() == 0 ? signs.unread : std::nullopt; },
+    // A message fails. If that is only worth a note, a slow pace matters more.
+    [](const Signs& signs) {
+      const Verdict cause = CauseInFailures(signs.reading, signs.now);
+      const bool hides_pace = cause && cause->severity() == v1::Finding::NOTE && signs.pace && BlamesPace(*signs.pace);
+      return hides_pace ? std::nullopt : cause;
+    },
+    // Messages that were handed back wait for their time.
+    [](const Signs& signs) {
+      const bool wait = signs.reading.backlog().waiting_retry() > 0 && IsOfRetries(signs.reading);
+      return wait ? Verdict(CauseInRetryTopic(signs.group, signs.reading, signs.now)) : std::nullopt;
+    },
+    // The quota holds the group back, which it does not if the group keeps up just below it.
+    [](const Signs& signs) {
+      const bool holds =
+          signs.reading.throttled() && (signs.pace || IsHeldBack(signs.reading, v1::Reading::GROUP_QUOTA));
+      return holds ? Verdict(FindingOf(kQuota, {{"topic", signs.reading.topic()}})) : std::nullopt;
+    },
+    // Nobody reads some of the queues.
+    [](const Signs& signs) { return signs.unread; },
+    // The consumers are too slow, or catch up.
+    [](const Signs& signs) { return signs.pace; },
+};
+
+Verdict CauseIn(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
+  if (reading.backlog().lag() == 0) return std::nullopt;
   // While a shard does not answer, consumers may be waiting for it, and that is no fault of theirs.
-  const std::optional<v1::Finding> unread = group.incomplete() ? std::nullopt : NothingIsRead(reading, now);
-  if (unread && backlog.done_rate() == 0) return unread;  // a failed message does not come while nobody asks for it
-  const std::optional<v1::Finding> pace = CauseInPace(group, reading, now);
-  if (std::optional<v1::Finding> cause = CauseInFailures(reading, now)) {
-    const bool hides_pace = cause->severity() == v1::Finding::NOTE && pace && BlamesPace(*pace);
-    if (!hides_pace) return cause;
+  const Signs signs{group, reading, now, group.incomplete() ? std::nullopt : NothingIsRead(reading, now),
+                    CauseInPace(group, reading, now)};
+  for (const auto rule : kRanking) {
+    if (Verdict cause = rule(signs)) return cause;
   }
-  if (backlog.waiting_retry() > 0 && IsOfRetries(reading)) return CauseInRetryTopic(group, reading, now);
-  // A group that keeps up just below its quota is not held back by it.
-  const bool has_to_wait = pace || std::ranges::count(reading.held_back(), v1::Reading::GROUP_QUOTA) > 0;
-  if (reading.throttled() && has_to_wait) return FindingOf(kQuota, {{"topic", reading.topic()}});
-  return unread ? unread : pace;
+  return std::nullopt;
 }
 
 std::vector<v1::Finding> CausesInShards(const v1::Reading& reading) {
   std::vector<v1::Finding> causes;
-  for (int i = 0; i < reading.held_back_size(); ++i) {
-    const Cause* const cause = CauseOfHoldBack(reading.held_back(i));
-    if (reading.backlog().lag() == 0 && cause != &kNoChannels) continue;
-    const bool is_said_better = cause == &kExpectsMembers && reading.filters_differ();
-    if (cause != nullptr && !is_said_better)
-      causes.push_back(FindingOf(*cause, {{"group", reading.group()}, {"topic", reading.topic()}}));
+  for (const OfHoldBack& row : kHoldBacks) {
+    const bool matters = reading.backlog().lag() > 0 || row.reason == v1::Reading::NO_CHANNELS;
+    const bool is_said_better = row.reason == v1::Reading::MEMBERS_EXPECTED && reading.filters_differ();
+    if (IsHeldBack(reading, row.reason) && matters && !is_said_better)
+      causes.push_back(FindingOf(row.cause, {{"group", reading.group()}, {"topic", reading.topic()}}));
   }
   return causes;
 }
@@ -341,14 +372,15 @@ bool ComesFrom(const v1::Finding& cause, const v1::Finding& refusal) {
 // Consumers are to blame only for messages that they could have got.
 std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   std::vector<v1::Finding> held_back = CausesInShards(reading);
+  const auto excuses_pace = [&](const OfHoldBack& row) { return row.excuses_pace && IsHeldBack(reading, row.reason); };
   std::vector<v1::Finding> causes = StuckMembers(group, reading, now);
   if (std::optional<v1::Finding> cause = causes.empty() ? CauseIn(group, reading, now) : std::nullopt) {
     const bool is_behind = BlamesPace(*cause) || (Is(*cause, kMeasuring) && reading.backlog().has_done_rate());
     if ((SaysNothingIsRead(*cause) || is_behind) && reading.filters_differ()) {
-      causes.push_back(FindingOf(kWaitsForMember, {{"topic", reading.topic()}}));
+      causes.push_back(FindingOf(kWaitsForMember, {{"group", reading.group()}, {"topic", reading.topic()}}));
     } else if (SaysNothingIsRead(*cause) && !held_back.empty()) {
       held_back.front().set_severity(cause->severity());
-    } else if (!BlamesPace(*cause) || std::ranges::count(reading.held_back(), v1::Reading::MEMBERS_EXPECTED) == 0) {
+    } else if (!BlamesPace(*cause) || std::ranges::none_of(kHoldBacks, excuses_pace)) {
       causes.push_back(*std::move(cause));
     }
   }

@@ -131,6 +131,7 @@ std::string FallsBehind() {
 
 TEST(LagCausesTest, AGroupWithoutChannelsIsToldSoWithoutALag) {
   EXPECT_EQ(CauseOf("held_back: NO_CHANNELS"), "no_channels");
+  EXPECT_EQ(CauseOf("backlog { lag: 5 } held_back: SUBSCRIBER_VANISHED"), "subscriber_vanished");
   EXPECT_EQ(CauseOf("held_back: TOO_MANY_OUT"), "none");
 }
 

@@ -37,7 +37,8 @@ constexpr Cause kQueueStuck{
     "queue_stuck", v1::Finding::DEGRADED,
     "The client {client} has reported no progress from offset {offset} in queue {queue} of {topic} on {shard} for "
     "{seconds} s. Messages that it has not reported as done there: {messages}.",
-    "The client may need that long, or wait a minute for a lock after a change of members. If it hangs, restart it, "
+    "The client may need that long, or wait {lock_time} s for a lock after a change of members. If it hangs, restart "
+    "it, "
     "whether you skip the message or not. A pull consumer may "
     "have finished this message, and hang on another. If a listener keeps failing the message, fix it, or end the "
     "message with `fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset} "
@@ -189,13 +190,13 @@ const Cause kQueueUnread{
     "queue_unread", v1::Finding::DEGRADED,
     "No member has read queue {queue} of {topic} on {shard} for {seconds} s. Messages that wait there: {messages}.",
     "Classic members divide all queues among all members, so each must subscribe to the same topics. If they do, check "
-    "that they reach that shard, and restart one that hangs. A lock that a member has left behind ends within a "
-    "minute."};
+    "that they reach that shard, and restart one that hangs. A lock that a member has left behind ends within "
+    "{lock_time} s."};
 
-const Cause kStalled{"stalled", v1::Finding::DEGRADED,
-                     "Consumers are connected, but they finish no messages of {topic}.",
-                     "Check that they still subscribe to this topic, and that they do not hang. After a member has "
-                     "joined or left, ordered classic consumers may just be waiting for a lock, for about a minute."};
+const Cause kStalled{
+    "stalled", v1::Finding::DEGRADED, "Consumers are connected, but they finish no messages of {topic}.",
+    "Check that they still subscribe to this topic, and that they do not hang. After a member has "
+    "joined or left, ordered classic consumers may just be waiting for a lock, for about {lock_time} s."};
 
 bool AreFew(int64_t messages, double done_rate) {
   return done_rate > 0 &&

@@ -31,6 +31,8 @@ struct ClientRef {
   bool remembers_offset = false;
   // No library makes the ids of its messages, whatever they look like.
   bool chooses_ids = false;
+  // It makes single calls, over HTTP. Others may have the same id, and its silence says nothing.
+  bool has_no_session = false;
   // A guest is an operator's tool. It gets messages of a group, but its filter is not one of the group's
   // (GroupFilters).
   enum class Guest : uint8_t { kNo, kLooks, kConsumes };

@@ -97,7 +97,7 @@ class GroupCalls {
   // How members hear of changes.
   virtual void TellMembersBy(TellMember tell) = 0;
   virtual void TellPlacesBy(TellPlaces tell) = 0;
-  // It is there, with these topics: to be repeated at least every GroupMembers::kSilence.
+  // It is there, with these topics: to be repeated at least every times::kMemberSilenceMs.
   virtual void Join(GroupMember member) = 0;
   // Of one group; or of all of them ("") when the connection ends. `said_so`: its locks are free at once, since it
   // works on nothing any more.

@@ -31,7 +31,8 @@ enum class HoldBack : uint8_t {
   kUnreadable = 12,
 
   kNoChannels = 13,  // The group selects channels of a lite topic, and none of its members has subscribed to any.
-  kLast = kNoChannels,
+  kSubscriberVanished = 14,  // A channel has a message, and only subscribers that have vanished.
+  kLast = kSubscriberVanished,
 };
 
 // Whether the reason is the same for all receives of the group in the topic.
@@ -52,6 +53,7 @@ constexpr bool IsOfWholeGroup(HoldBack reason) {
     case HoldBack::kQueueChangesHands:
     case HoldBack::kUnreadable:
     case HoldBack::kNoChannels:
+    case HoldBack::kSubscriberVanished:
       return false;
   }
   return false;

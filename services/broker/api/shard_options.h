@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "services/broker/api/client_times.h"
 #include "services/index/definitions.h"
 #include "services/log/api/replicated_log.h"
 
@@ -41,7 +42,7 @@ struct ShardOptions {
 
   // What a member of a group asks for counts for so long after it last asked. Longer than it takes to start again, so that the other members do not
   // pass over its messages meanwhile.
-  absl::Duration filter_memory = absl::Minutes(2);
+  absl::Duration filter_memory = absl::Milliseconds(times::kFilterMemoryMs);
 
   // A group that receives from a topic for the first time takes memory for its place in each queue, for good. Beyond so many pairs of group and topic,
   // further ones are refused.
@@ -53,12 +54,12 @@ struct ShardOptions {
   // Liveness and automatic renewal.
   absl::Duration auto_renew_invisible = absl::Seconds(60);
   absl::Duration auto_renew_limit = absl::Hours(3);      // since the delivery; then it is delivered again
-  absl::Duration client_silence = absl::Seconds(25);     // without a stream
-  absl::Duration slow_client_silence = absl::Seconds(90);  // clients that beat slowly, or with streams but without calls
+  absl::Duration client_silence = absl::Milliseconds(times::kSilenceMs);  // without a stream
+  absl::Duration slow_client_silence = absl::Milliseconds(times::kSlowSilenceMs);  // clients that beat slowly, or with streams but without calls
   absl::Duration give_back_delay = absl::Seconds(1);     // what a gone client held is visible again after this
   size_t max_client_bytes = 64 << 20;                    // of memory for what is known of all clients
   int64_t max_broadcast_clients = 1000;                  // of one broadcast group, those included that are gone
-  absl::Duration broadcast_retention = absl::Hours(24);  // how long progress is kept of one that is gone
+  absl::Duration broadcast_retention = absl::Milliseconds(times::kKeptMs);  // how long progress is kept of one that is gone
 
   // Progress. 0: an acknowledgement is answered when it is durable.
   absl::Duration progress_flush_interval = absl::Milliseconds(100);

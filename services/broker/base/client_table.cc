@@ -6,13 +6,11 @@
 
 #include "services/broker/api/shard.h"
 #include "services/broker/state/message_record.h"
+#include "services/common/base/status.h"
 
 namespace fulmar::broker {
 namespace {
 
-constexpr int64_t kOnItsWayMs = 2000;     // for so long an answer may be under way, or in the buffers of a connection
-constexpr int64_t kBriefStreamMs = 10000;  // Rust's clients end each stream as soon as they have opened it
-constexpr int64_t kNoticedMs = 90000;      // by then a connection that is dead has been closed
 // Memory for a client with its places in the maps, and for the name of a group. The id is kept in two places.
 constexpr size_t kClientBytes = 400, kNameBytes = 64;
 
@@ -42,6 +40,7 @@ ClientTable::Client& ClientTable::Get(const ClientRef& ref, int64_t now_ms, uint
   }
   number = it->second;
   Client& client = clients_.find(number)->second;
+  client.presence = Presence::kHere;
   client.slow = ref.slow_heartbeat;
   client.may_lack_stream = ref.may_lack_stream;
   client.pauses_after_errors = ref.pauses_after_errors;
@@ -54,12 +53,17 @@ uint64_t ClientTable::Touch(const ClientRef& client, int64_t now_ms) {
   uint64_t number = 0;
   Client& touched = Get(client, now_ms, number);
   if (!client.by_stream) touched.spoke_ms = now_ms;
-  touched.has_hung_up = false;
   return number;
 }
 
 void ClientTable::Waits(uint64_t number, int64_t until_ms) {
   if (const auto it = clients_.find(number); it != clients_.end() && it->second.streams == 0) it->second.waits_until_ms = until_ms;
+}
+
+void ClientTable::Beat(const ClientRef& client, int64_t now_ms) { clients_.at(Touch(client, now_ms)).beats_until_ms = now_ms + times::kMemberSilenceMs; }
+
+void ClientTable::EndBeats(const ClientRef& client) {
+  if (const auto it = clients_.find(Find(client)); it != clients_.end()) it->second.beats_until_ms = kNeverMs;
 }
 
 void ClientTable::Heard(const ClientRef& client, int64_t now_ms) {
@@ -79,20 +83,20 @@ void ClientTable::Stream(const ClientRef& ref, int delta, int64_t now_ms) {
   Client& client = Get(ref, now_ms, number);
   const int before = std::exchange(client.streams, std::max(0, client.streams + delta));
   if (delta > 0) client.spoke_ms = now_ms;
-  client.has_hung_up = false;
   if (before == 0) {
     client.connected_ms = now_ms;
   } else if (delta > 0) {
     // Of several moves before any end is noticed, what was sent over the first connection may be lost, too.
-    if (now_ms - client.moved_ms >= kNoticedMs) client.heard_there_ms = heard_ms;
+    if (now_ms - client.moved_ms >= times::kSlowSilenceMs) client.heard_there_ms = heard_ms;
     client.moved_ms = now_ms;
   }
-  if (ref.left_ago_ms.has_value()) return cut_.push_back({number, now_ms - *ref.left_ago_ms - kOnItsWayMs});
-  if (delta > 0 || before == 0 || ref.still_connected || (client.slow && now_ms - client.connected_ms < kBriefStreamMs)) return;
+  if (ref.left_ago_ms.has_value()) return cut_.push_back({number, now_ms - *ref.left_ago_ms - times::kMomentMs});
+  // Rust's clients end each stream as soon as they have opened it.
+  if (delta > 0 || before == 0 || ref.still_connected || (client.slow && now_ms - client.connected_ms < times::kLongestCallMs)) return;
   // The end of the old connection of a client that has come back over another one.
-  const bool moved = now_ms - client.moved_ms < kNoticedMs;
-  client.has_hung_up = client.streams == 0;
-  if (moved || client.streams == 0) cut_.push_back({number, (moved ? client.heard_there_ms : heard_ms) - kOnItsWayMs});
+  const bool moved = now_ms - client.moved_ms < times::kSlowSilenceMs;
+  if (client.streams == 0) Move(number, Presence::kHungUp);
+  if (moved || client.streams == 0) cut_.push_back({number, (moved ? client.heard_there_ms : heard_ms) - times::kMomentMs});
 }
 
 bool ClientTable::IsGuest(uint64_t number) const {
@@ -100,10 +104,12 @@ bool ClientTable::IsGuest(uint64_t number) const {
   return it != clients_.end() && it->second.is_guest;
 }
 
-bool ClientTable::HasHungUp(uint64_t number) const {
+Presence ClientTable::PresenceOf(uint64_t number) const {
   const auto it = clients_.find(number);
-  return it != clients_.end() && it->second.has_hung_up;
+  return it == clients_.end() ? Presence::kVanished : it->second.presence;
 }
+
+uint64_t ClientTable::HashOf(uint64_t number) const { return ClientHash(clients_.at(number).id, clients_.at(number).nonce); }
 
 void ClientTable::JoinGroup(uint64_t number, std::string_view group) {
   auto it = clients_.find(number);
@@ -139,12 +145,12 @@ void ClientTable::MakeRoom() {
   if (bytes_ <= std::max(max_bytes_, least_bytes_ + max_bytes_ / 8)) return;
   std::vector<std::tuple<bool, int64_t, uint64_t>> silent;
   for (const auto& [number, client] : clients_) {
-    if (client.streams == 0) silent.emplace_back(client.got_messages, client.last_call_ms, number);
+    if (client.streams == 0) silent.emplace_back(client.got_messages || client.beats_until_ms != kNeverMs, client.last_call_ms, number);
   }
   std::sort(silent.begin(), silent.end());
   for (const auto& [got_messages, last_call_ms, number] : silent) {
     if (bytes_ <= max_bytes_ - max_bytes_ / 8) break;
-    Forget(number);
+    Move(number, Presence::kVanished);
     forgotten_.push_back(number);
   }
   least_bytes_ = bytes_ > max_bytes_ ? bytes_ : 0;
@@ -155,17 +161,10 @@ uint64_t ClientTable::Find(const ClientRef& client) const {
   return it == numbers_.end() ? 0 : it->second;
 }
 
-uint64_t ClientTable::Remove(const ClientRef& client) {
-  const uint64_t number = Find(client);
-  if (number != 0) Forget(number);
-  return number;
-}
-
-std::vector<uint64_t> ClientTable::RemoveAll(std::string_view client_id) {
+std::vector<uint64_t> ClientTable::FindAll(std::string_view client_id) const {
   std::vector<uint64_t> numbers;
   ForEachWithId(client_id, [&](const Client& client) { numbers.push_back(numbers_.find(NameView(client.id, client.nonce))->second); });
   std::sort(numbers.begin(), numbers.end());
-  for (const uint64_t number : numbers) Forget(number);
   return numbers;
 }
 
@@ -174,9 +173,12 @@ std::string ClientTable::IdOf(uint64_t number) const {
   return found == clients_.end() ? "" : found->second.id;
 }
 
-void ClientTable::Forget(uint64_t number) {
+void ClientTable::Move(uint64_t number, Presence to) {
   const auto it = clients_.find(number);
-  const Client& client = it->second;
+  FULMAR_CHECK(it != clients_.end() && it->second.presence < to, "a client's presence goes back without a call");
+  Client& client = it->second;
+  client.presence = to;
+  if (to == Presence::kHungUp) return;
   if (client.streams > 0) left_streams_[Name(client.id, client.nonce)] = client.streams;
   if (const auto hash = by_hash_.find(ClientHash(client.id, client.nonce)); hash != by_hash_.end() && hash->second == number) by_hash_.erase(hash);
   for (const std::string& group : client.groups) by_group_.erase({ClientHash(group), number});
@@ -222,7 +224,7 @@ ClientTable::Life ClientTable::LifeSince(std::string_view client_id, int64_t sin
 }
 
 int64_t ClientTable::GoneAt(const Client& client) const {
-  return std::max(client.waits_until_ms, client.last_call_ms + (client.slow || client.streams > 0 ? slow_silence_ms_ : silence_ms_));
+  return std::max({client.waits_until_ms, client.beats_until_ms, client.last_call_ms + (client.slow || client.streams > 0 ? slow_silence_ms_ : silence_ms_)});
 }
 
 std::vector<uint64_t> ClientTable::TakeGone(int64_t now_ms) {
@@ -230,7 +232,7 @@ std::vector<uint64_t> ClientTable::TakeGone(int64_t now_ms) {
   for (const auto& [number, client] : clients_) {
     if (GoneAt(client) <= now_ms) gone.push_back(number);
   }
-  for (const uint64_t number : gone) Forget(number);
+  for (const uint64_t number : gone) Move(number, Presence::kVanished);
   gone.insert(gone.end(), forgotten_.begin(), forgotten_.end());
   forgotten_.clear();
   std::sort(gone.begin(), gone.end());

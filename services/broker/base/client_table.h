@@ -13,14 +13,41 @@
 #include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
 #include "absl/time/time.h"
+#include "services/broker/api/client_times.h"
 
 namespace fulmar::broker {
 
 struct ClientRef;
 
-// Which clients are there. A client is gone when it says so; when it has no stream open and made no call for 25 s (90 s when it
-// beats slowly); or, whatever streams it has, after 90 s without any call. A client that returns has another number.
-// Clients with one id and different nonces are different clients.
+enum class Presence : uint8_t { kHere, kHungUp, kLeft, kVanished };
+
+// Which clients are there, for every protocol. No other rule decides that: they ask, or ShardImpl::ClientsGone() tells them.
+//
+//              ┌─── calls ────────────────────────┐
+//              ▼                                  │
+//   calls ─► kHere ── its connection ends ──► kHungUp ─┬─ says goodbye, or an operator does ─► kLeft
+//              └───────────────────────────────────────┴─ is silent for too long ────────────► kVanished
+//
+// Too long is times::kSilenceMs without a call, or kSlowSilenceMs if it beats slowly or has a stream open. A classic member also stays for
+// kMemberSilenceMs after each heartbeat, until its connection ends. A new leader knows nobody, and expects everybody until heard_all_ms().
+//
+// One that has hung up keeps everything, but reports no longer count it as connected.
+//
+// Silence may hand work to others, but it never hides a waiting message. When a client has left or vanished:
+//
+// - Its messages go to others. If it has vanished, it may have died of them, so the attempt counts.
+// - Its filter ends when other members have run for kFilterMemoryMs without it. A new leader counts that time anew.
+// - Its locks end at once if it has left, and else after kLockMs.
+// - Its channels end if it has left. Else they stay in the lag until a client subscribes that is there after it has vanished, or until an
+//   operator ends them. Idle ones end after kKeptMs.
+// - Its place in a broadcast group waits for a successor for kKeptMs. It stays in the lag while no other client reads the topic.
+//
+// Whatever is removed while it is in the lag counts as a loss.
+//
+// A caller without a session (over HTTP) is known by its address, so its silence decides nothing. Its messages come again after their
+// invisible time, and its filter lasts until an operator ends it.
+//
+// A client that is gone is forgotten, and has another number if it returns. Clients with one id and different nonces are different clients.
 // Times are milliseconds of the steady clock.
 //
 // Memory: anybody can call with a new client id each time. Beyond Limits::max_bytes, the clients without a stream are forgotten that were silent
@@ -29,8 +56,8 @@ struct ClientRef;
 class ClientTable {
  public:
   struct Limits {
-    absl::Duration silence = absl::Seconds(25);
-    absl::Duration slow_silence = absl::Seconds(90);  // also the bound with streams open
+    absl::Duration silence = absl::Milliseconds(times::kSilenceMs);
+    absl::Duration slow_silence = absl::Milliseconds(times::kSlowSilenceMs);  // also the bound with streams open
     size_t max_bytes = 64 << 20;                      // of memory for what is known of all clients, about
   };
   explicit ClientTable(Limits limits);
@@ -39,6 +66,13 @@ class ClientTable {
   uint64_t Touch(const ClientRef& client, int64_t now_ms);
   // A client without a stream says nothing else while its receive waits, so it is there until that one's deadline.
   void Waits(uint64_t number, int64_t until_ms);
+  // The heartbeat of a classic member; and the end of its last membership.
+  void Beat(const ClientRef& client, int64_t now_ms);
+  void EndBeats(const ClientRef& client);
+  // This replica begins to serve. The clients of the earlier leader have not found it yet.
+  void ExpectAll(int64_t now_ms) { expects_since_ms_ = now_ms; }
+  int64_t expects_since_ms() const { return expects_since_ms_; }
+  int64_t heard_all_ms() const { return expects_since_ms_ + silence_ms_; }
   // It has said something over a stream.
   void Heard(const ClientRef& client, int64_t now_ms);
   void Stream(const ClientRef& client, int delta, int64_t now_ms);
@@ -49,9 +83,10 @@ class ClientTable {
   bool IsIn(uint64_t number, std::string_view group) const;
   // 0 when it was not there.
   uint64_t Find(const ClientRef& client) const;
-  uint64_t Remove(const ClientRef& client);
   // All clients with the id. Returns their numbers, ascending.
-  std::vector<uint64_t> RemoveAll(std::string_view client_id);
+  std::vector<uint64_t> FindAll(std::string_view client_id) const;
+  // It has left.
+  void Remove(uint64_t number) { Move(number, Presence::kLeft); }
   // Forgets those whose time is over and returns their numbers, ascending.
   std::vector<uint64_t> TakeGone(int64_t now_ms);
   // Clients whose connection has ended since the last call, ascending, each with the time since which it may have missed what was sent to it:
@@ -73,8 +108,12 @@ class ClientTable {
   size_t bytes() const { return bytes_; }
   bool Alive(uint64_t number) const { return clients_.contains(number); }
   bool IsGuest(uint64_t number) const;
-  // Its last stream has ended with its connection, and it has made no call since. It has probably died.
-  bool HasHungUp(uint64_t number) const;
+  // One that has hung up has probably died. Of one that is forgotten, it says kVanished.
+  Presence PresenceOf(uint64_t number) const;
+  // Whether the client with this ClientHash() is neither there nor expected.
+  bool IsAbsent(uint64_t client_hash, int64_t now_ms) const { return NumberOf(client_hash) == 0 && now_ms >= heard_all_ms(); }
+  // Its ClientHash(). It must be there.
+  uint64_t HashOf(uint64_t number) const;
   // Empty: it is not there.
   std::string IdOf(uint64_t number) const;
   // The id of a client that has a stream open, so that it can be told something; else nothing.
@@ -109,21 +148,23 @@ class ClientTable {
   struct Client {
     std::string id;
     uint64_t nonce = 0;
-    bool slow = false, may_lack_stream = false, pauses_after_errors = false, got_messages = false, is_guest = false, has_hung_up = false;
+    bool slow = false, may_lack_stream = false, pauses_after_errors = false, got_messages = false, is_guest = false;
+    Presence presence = Presence::kHere;
     size_t bytes = 0;
     int streams = 0;
     int64_t connected_ms = 0;  // since when it has streams
     int64_t moved_ms = kNeverMs;  // when it opened one beside those that it had: they may be dead, which is noticed later
     int64_t heard_there_ms = 0;        // its last call before that
     int64_t last_call_ms = 0;
-    int64_t waits_until_ms = kNeverMs;
+    int64_t waits_until_ms = kNeverMs, beats_until_ms = kNeverMs;
     int64_t spoke_ms = 0;  // the same, without what its streams have done in its name
     absl::btree_set<std::string> groups;
   };
   Client& Get(const ClientRef& client, int64_t now_ms, uint64_t& number);
   void ForEachWithId(std::string_view client_id, absl::FunctionRef<void(const Client&)> visit) const;
-  // What its streams count is kept: they may live on, and so may the client.
-  void Forget(uint64_t number);
+  // Every change of presence but the return to kHere passes here. Of a client that is gone, only the count of its streams is kept: they may live
+  // on, and so may the client.
+  void Move(uint64_t number, Presence to);
   // Forgets some when there is no room for all.
   void MakeRoom();
   int64_t GoneAt(const Client& client) const;
@@ -141,6 +182,7 @@ class ClientTable {
   absl::btree_set<std::pair<uint64_t, uint64_t>> by_group_;  // ClientHash() of each group of a client, and its number
   absl::btree_map<Name, int, ByName> left_streams_;  // open ones of clients that are not there
   uint64_t last_number_ = 0;
+  int64_t expects_since_ms_ = kNeverMs;
 };
 
 }  // namespace fulmar::broker

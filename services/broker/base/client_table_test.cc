@@ -40,6 +40,17 @@ TEST(ClientTableTest, AnOpenStreamKeepsAClientFor90SecondsWithoutACall) {
   EXPECT_THAT(clients.TakeGone(90000), ElementsAre(1u));
 }
 
+TEST(ClientTableTest, AClassicMemberStaysBetweenItsHeartbeatsUntilItsConnectionEnds) {
+  ClientTable clients({});
+  clients.Beat({.client_id = "silent"}, 0);
+  clients.Beat({.client_id = "closed"}, 0);
+  clients.EndBeats({.client_id = "closed"});
+
+  EXPECT_THAT(clients.TakeGone(times::kSilenceMs), ElementsAre(2u));
+  EXPECT_THAT(clients.TakeGone(times::kMemberSilenceMs - 1), IsEmpty());
+  EXPECT_THAT(clients.TakeGone(times::kMemberSilenceMs), ElementsAre(1u));
+}
+
 TEST(ClientTableTest, TheEndOfAStreamAloneMeansNothing) {
   ClientTable clients({});
   const uint64_t number = clients.Touch({.client_id = "a"}, 0);
@@ -57,7 +68,7 @@ TEST(ClientTableTest, ACutConnectionIsToldOnceWithTheTimeSinceWhichAnswersMayBeM
   for (const ClientRef& one : {client, brief, polite}) clients.Stream(one, +1, 0);
   clients.Stream(brief, -1, 5);
   const uint64_t number = clients.Touch(client, 50000);
-  clients.Remove({.client_id = "polite"});
+  clients.Remove(clients.Find({.client_id = "polite"}));
   clients.Stream(polite, -1, 60000);
   clients.Stream(client, -1, 60000);
 
@@ -180,8 +191,9 @@ TEST(ClientTableTest, WhatWasSentToAClientThatLacksItsStreamCountsAsMissed) {
 TEST(ClientTableTest, AClientThatReturnsIsAnotherOne) {
   ClientTable clients({});
   const uint64_t first = clients.Touch({.client_id = "a"}, 0);
-  EXPECT_EQ(clients.Remove({.client_id = "a"}), first);
-  EXPECT_EQ(clients.Remove({.client_id = "a"}), 0u);
+  EXPECT_EQ(clients.Find({.client_id = "a"}), first);
+  clients.Remove(first);
+  EXPECT_EQ(clients.Find({.client_id = "a"}), 0u);
   const uint64_t second = clients.Touch({.client_id = "a"}, 1);
 
   EXPECT_NE(first, second);
@@ -191,7 +203,7 @@ TEST(ClientTableTest, AClientThatReturnsIsAnotherOne) {
 TEST(ClientTableTest, AStreamThatEndsAfterTheGoodByeDoesNotBringTheClientBack) {
   ClientTable clients({});
   clients.Stream({.client_id = "a"}, +1, 0);
-  clients.Remove({.client_id = "a"});
+  clients.Remove(clients.Find({.client_id = "a"}));
   clients.Stream({.client_id = "a"}, -1, 1);
 
   EXPECT_EQ(clients.size(), 0);
@@ -274,7 +286,8 @@ TEST(ClientTableTest, ClientsWithOneIdAndDifferentNoncesEndEachByItself) {
   const uint64_t silent = clients.Touch(first, 0), polite = clients.Touch(second, 0);
   const uint64_t staying = clients.Touch({.client_id = "a", .nonce = 3}, 20000);
 
-  EXPECT_EQ(clients.Remove(second), polite);
+  EXPECT_EQ(clients.Find(second), polite);
+  clients.Remove(polite);
   EXPECT_THAT(clients.TakeGone(25000), ElementsAre(silent));
 
   EXPECT_TRUE(clients.Alive(staying));

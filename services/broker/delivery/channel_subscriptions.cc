@@ -14,9 +14,6 @@ namespace {
 
 using ChannelAction = SubscribeChannelsCommand::Action;
 
-// After a long outage, gRPC pauses for up to 144 s before it connects again.
-constexpr int64_t kSubscriberReturnsWithinMs = 180'000;
-constexpr int64_t kReservesMs = 86'400'000;
 // An idle one with a name of 64 bytes, in ChannelQueue and ChannelMembers.
 constexpr size_t kBytesOfSubscription = 320;
 constexpr size_t kMostMovedAtOnce = 100;  // Each takes some look-ups.
@@ -183,6 +180,10 @@ absl::StatusOr<ChannelSubscriptions::Change> ChannelSubscriptions::Plan(Subscrip
     if (!adds || crossed.contains(channel) || (is_exclusive && !PlanTakeover(members, channel, name, change))) continue;
     if (reserved != nullptr) change.unreserved.push_back(channel);
     if (!members.Has(client, channel)) change.added[channel] = name;
+    for (const uint64_t other :
+         is_exclusive || members.Has(client, channel) ? std::vector<uint64_t>() : members.SubscribersOf(channel)) {
+      if (IsAbsent(other)) change.removed.emplace_back(other, channel);
+    }
     if (command.start.at == ChannelStart::At::kPosition) continue;
     const Queue& queue = place.queues().At(place.HomeOf(channel)).queue;
     FULMAR_ASSIGN_OR_RETURN(change.moves[channel], OffsetOfStart(context_, queue, channel, command.start));
@@ -300,59 +301,93 @@ ChannelRow ChannelSubscriptions::EndReservation(Subscription& place, uint64_t ch
   return {KeyOfSubscriber(place, ended.client, ended.name), ""};
 }
 
-void ChannelSubscriptions::RemoveClient(Subscription& place, uint64_t client, bool may_return) {
-  const ChannelMembers& members = place.channels()->members;
-  std::vector<ChannelRow> rows;
-  for (const uint64_t channel : members.ChannelsOf(client))
-    rows.push_back(may_return ? Lapse(place, client, channel) : Remove(place, client, channel));
-  if (!may_return) {
-    for (const uint64_t channel : members.ReservedFor(client)) rows.push_back(EndReservation(place, channel));
-  }
+void ChannelSubscriptions::Store(Subscription& place, std::vector<ChannelRow> rows) {
   common::CountVisits(rows.size());
   rules_.consumers.channel_writes().Write(std::move(rows));
   Recount(place);
   wake_(place);
 }
 
-void ChannelSubscriptions::Leave(const ClientRef& client, std::string_view group) {
+void ChannelSubscriptions::Leave(uint64_t client, std::string_view group, bool may_return) {
   if (places_.empty()) return;
   for (const uint64_t id : rules_.consumers.IdsOfGroup(group)) {
     Subscription* const place = Find(id);
-    if (place != nullptr && !place->channels()->loads_from)
-      RemoveClient(*place, ClientHash(client.client_id, client.nonce), /*may_return=*/false);
+    if (place == nullptr || place->channels()->loads_from) continue;
+    const ChannelMembers& members = place->channels()->members;
+    std::vector<ChannelRow> rows;
+    for (const uint64_t channel : members.ChannelsOf(client))
+      rows.push_back(may_return ? Lapse(*place, client, channel) : Remove(*place, client, channel));
+    if (!may_return) {
+      for (const uint64_t channel : members.ReservedFor(client)) rows.push_back(EndReservation(*place, channel));
+    }
+    Store(*place, std::move(rows));
   }
+}
+
+bool ChannelSubscriptions::HasMessageFor(Subscription& place, uint64_t client) {
+  ChannelMembers& members = place.channels()->members;
+  while (members.OffersOf(client) > 0) {
+    common::CountVisits(1);
+    const uint64_t channel = members.NextOffer(client);
+    if (QueueOf(place, channel).OfferOf(channel)) return true;
+    members.EndOffer(client, channel);
+  }
+  return false;
+}
+
+bool ChannelSubscriptions::SweepPlace(Subscription& place, const common::SliceBudget& budget) {
+  const int64_t now_ms = context_.NowMs();
+  // What absent clients have left gives way before subscriptions are refused.
+  const bool is_crowded = subscriptions_ * kBytesOfSubscription > context_.options.max_client_bytes / 10 * 9;
+  const auto* const stored = context_.state.subscriptions().FindLive(place.group->definition, place.topic_id);
+  ChannelMembers& members = place.channels()->members;
+  const auto is_absent = [this](uint64_t client) { return IsAbsent(client); };
+  bool waits = false;
+  for (const auto& [client, since_ms] : members.Sweep(now_ms, is_absent)) {
+    const absl::Time since = absl::FromUnixMillis(since_ms) + context_.WallMinusSteady();
+    const bool is_revoked = stored != nullptr && stored->filters_set > since;
+    const bool is_over = is_revoked || now_ms - since_ms >= (is_crowded ? times::kReconnectsMs : times::kKeptMs);
+    std::vector<ChannelRow> rows;
+    for (const uint64_t channel :
+         is_over || since_ms == now_ms ? members.ChannelsOf(client) : std::vector<uint64_t>()) {
+      common::CountVisits(1);
+      const bool has_other = !std::ranges::all_of(members.SubscribersOf(channel), is_absent);
+      if (has_other || is_revoked || (is_over && QueueOf(place, channel).IsIdle(channel)))
+        rows.push_back(Remove(place, client, channel));
+    }
+    if (is_over) {
+      for (const uint64_t channel : members.ReservedFor(client)) rows.push_back(EndReservation(place, channel));
+    }
+    waits = waits || HasMessageFor(place, client);
+    if (rows.empty()) continue;
+    Store(place, std::move(rows));
+    if (budget.spent()) return false;
+  }
+  place.channels()->wait_for_vanished = waits;
+  return true;
 }
 
 void ChannelSubscriptions::Sweep() {
   rules_.consumers.channel_writes().RepeatRefused();
   AnswerWaiting();  // Their place may have gone.
-  const auto is_here = [this](uint64_t client) { return rules_.clients.NumberOf(client) != 0; };
-  // Reservations give way before subscriptions are refused.
-  const bool is_crowded = subscriptions_ * kBytesOfSubscription > context_.options.max_client_bytes / 10 * 9;
-  const int64_t reserves_ms = is_crowded ? kSubscriberReturnsWithinMs : kReservesMs;
-  Slices::Run(context_, rules_.consumers.life(), common::Work::kGroups,
-              [this, is_here, reserves_ms, from = std::pair<uint32_t, uint64_t>()]() mutable {
-                const common::SliceBudget budget;
-                for (auto next = places_.lower_bound(from); next != places_.end(); next = places_.upper_bound(from)) {
-                  from = next->first;
-                  if (budget.spent()) return false;
-                  common::CountVisits(4);
-                  Subscription* const place = Find(from.second);
-                  if (place == nullptr) {
-                    subscriptions_ -= next->second;
-                    places_.erase(next);
-                    continue;
-                  }
-                  wake_(*place);  // Channels close only once their rows are written.
-                  if (place->channels()->loads_from) continue;
-                  ChannelMembers& members = place->channels()->members;
-                  for (const uint64_t client : members.Sweep(context_.NowMs(), reserves_ms, is_here)) {
-                    RemoveClient(*place, client, /*may_return=*/members.CountOf(client) > 0);
-                    if (budget.spent()) return false;
-                  }
-                }
-                return true;
-              });
+  auto slice = [this, from = std::pair<uint32_t, uint64_t>()]() mutable {
+    const common::SliceBudget budget;
+    for (auto next = places_.lower_bound(from); next != places_.end(); next = places_.upper_bound(from)) {
+      from = next->first;
+      if (budget.spent()) return false;
+      common::CountVisits(4);
+      Subscription* const place = Find(from.second);
+      if (place == nullptr) {
+        subscriptions_ -= next->second;
+        places_.erase(next);
+        continue;
+      }
+      wake_(*place);  // Channels close only once their rows are written.
+      if (!place->channels()->loads_from && !SweepPlace(*place, budget)) return false;
+    }
+    return true;
+  };
+  Slices::Run(context_, rules_.consumers.life(), common::Work::kGroups, std::move(slice));
 }
 
 // ---- work
@@ -373,7 +408,6 @@ bool ChannelSubscriptions::LoadSome(Subscription& place) {
       context_.state.channels().NextKeys(prefix, from, [&](const ChannelKey& key, std::string_view value) {
         common::CountVisits(1);
         const uint64_t channel = MessageGroupHash(key.channel);
-        readers.members.Await(key.owner, context_.NowMs() + kSubscriberReturnsWithinMs);
         if (value == kReservedValue) return readers.members.Reserve(key.owner, channel, key.channel);
         ChannelQueue& queue = QueueOf(place, channel);
         if (const std::string_view known = queue.NameOf(channel); !known.empty() && known != key.channel) return;

@@ -18,8 +18,8 @@ namespace fulmar::broker {
 
 // Which client gets which channels of a lite topic.
 //
-// A subscription to a channel is a row in the log, and lasts as long as ClientTable knows its client. A client that
-// returns gets its channels back by its complete list.
+// A subscription to a channel is a row in the log. It outlasts a client that vanishes (ClientTable has the rule), so
+// the channel's messages stay in the lag, and a client that returns has its channels from its first call on.
 //
 // An exclusive channel belongs to the client that added it last. Some clients never hear of a loss and go on listing
 // the channel, so a list gives back only what the log has reserved for that client.
@@ -38,8 +38,8 @@ class ChannelSubscriptions {
 
   void Subscribe(SubscribeChannelsCommand command, DoneStatus done);
   void TellLossesBy(TellLostChannels tell) { tell_ = std::move(tell); }
-  // The client has left this group. Sweep() finds those that are gone altogether.
-  void Leave(const ClientRef& client, std::string_view group);
+  // The client with this ClientHash() has left the group. `may_return`: its exclusive channels stay reserved.
+  void Leave(uint64_t client, std::string_view group, bool may_return);
   // To be called every second.
   void Sweep();
   // Answers the calls that wait for their group's subscribers to be loaded.
@@ -72,7 +72,11 @@ class ChannelSubscriptions {
   // As Remove(), but the client has not asked for it. So an exclusive channel stays reserved.
   ChannelRow Lapse(Subscription& place, uint64_t client, uint64_t channel);
   static ChannelRow EndReservation(Subscription& place, uint64_t channel);
-  void RemoveClient(Subscription& place, uint64_t client, bool may_return);
+  void Store(Subscription& place, std::vector<ChannelRow> rows);
+  // False: the slice is over before it has looked at all absent subscribers.
+  bool SweepPlace(Subscription& place, const common::SliceBudget& budget);
+  bool HasMessageFor(Subscription& place, uint64_t client);
+  bool IsAbsent(uint64_t client) const { return rules_.clients.IsAbsent(client, context_.NowMs()); }
   void Recount(const Subscription& place);
   void AnswerWaiting();
   // False: it has to wait for the log.

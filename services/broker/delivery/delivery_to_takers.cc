@@ -13,10 +13,10 @@ namespace {
 
 // Those for whom a message waits that `receive` does not take. Guests keep no member from skipping it, but they skip
 // nothing that another guest asks for, and they are offered whatever stays.
-std::vector<Takers::Taker*> WhoElseWants(Takers& takers, const WaitingReceive& receive, const Takers::Message& message,
-                                         int64_t now_ms) {
+std::vector<Takers::Taker*> WhoElseWants(Takers& takers, const WaitingReceive& receive,
+                                         const Takers::Message& message) {
   if (takers.alike()) return {};
-  std::vector<Takers::Taker*> others = takers.Others(receive.taker, message, now_ms);
+  std::vector<Takers::Taker*> others = takers.Others(receive.taker, message);
   const bool is_from_guest = receive.command.client.guest != ClientRef::Guest::kNo;
   if (!is_from_guest && std::ranges::all_of(others, &Takers::Taker::is_guest)) return {};
   // Nothing would take the message off the list of the unheard taker. It is offered again when the guest leaves.
@@ -59,7 +59,7 @@ Delivery::Taken Delivery::Decline(SubscribedQueue& queue, int64_t offset, const 
     if (queue.progress.IsNext(offset)) FailForSize(queue, offset, receive, message.bytes);
     return Taken::kLeft;
   }
-  const std::vector<Takers::Taker*> others = WhoElseWants(subscription.takers, receive, message, now_ms);
+  const std::vector<Takers::Taker*> others = WhoElseWants(subscription.takers, receive, message);
   const Takers::Taker* const own = subscription.takers.Find(receive.taker);
   if (own == nullptr && receive.command.client.guest != ClientRef::Guest::kNo) return Taken::kQueueWaits;  // it is late
   const bool too_large = own != nullptr && !own->TakesSize(message.bytes);

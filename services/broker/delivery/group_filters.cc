@@ -18,7 +18,6 @@ using MemberKind = Takers::Member::Kind;
 
 constexpr int64_t kSweepMs = 1000;
 constexpr int64_t kDoubtLastsMs = 3 * kSweepMs;  // after the last sweep that has found a silent client
-constexpr int64_t kReaderPausesMs = 15'000;      // between the end of a pull and the next one
 constexpr size_t kMaxPromised = 16384;
 
 Takers::Member AsClassic(const ClientRef& client) {
@@ -103,17 +102,19 @@ void ForgetFinished(Subscription& subscription) {
 absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const WaitingReceive& receive) {
   const ReceiveCommand& command = receive.command;
   AddEarlierMembers(subscription);
-  Takers::Member member{.client = receive.client};
+  Takers::Member member{.client = receive.client, .has_no_session = command.client.has_no_session};
   if (command.stream != 0)
     member = {MemberKind::kStream, ClientHash(command.client.client_id, command.client.nonce), command.stream};
   const bool is_guest = IsGuest(subscription, command);
-  const Wish wish{.filter = command.filter,
-                  .max_bytes = command.max_bytes < kBeyondAnyMessage ? command.max_bytes : 0,
-                  .member = member,
-                  .client_id = command.client.client_id,
-                  .until_ms = receive.deadline_ms + (is_guest ? kSweepMs : MemoryMs()),
-                  .replaces = AsPromised(receive.client)};
-  return is_guest ? AddGuest(subscription, wish) : Add(subscription, wish);
+  Wish wish{.filter = command.filter,
+            .max_bytes = command.max_bytes < kBeyondAnyMessage ? command.max_bytes : 0,
+            .member = member,
+            .client_id = command.client.client_id,
+            .until_ms = receive.deadline_ms + (is_guest ? kSweepMs : MemoryMs()),
+            .replaces = AsPromised(receive.client)};
+  if (is_guest) return AddGuest(subscription, wish);
+  if (command.client.has_no_session && SharesMessages(subscription)) wish.until_ms = Takers::kUntilRevoked;
+  return Add(subscription, wish);
 }
 
 // A script that consumes by the subscription's only filter is a member, so that it skips the other messages.
@@ -134,8 +135,7 @@ absl::StatusOr<uint64_t> GroupFilters::AddGuest(Subscription& subscription, cons
   taker->CountUntil(wish.until_ms);
   const uint64_t id = taker->id;
   const bool is_new = takers.version() != before;
-  if (takers.MustSkipNothing(*taker, context_.NowMs()))
-    takers.ExpectOthers(Takers::From::kEarlierLeader, /*until_ms=*/0);
+  if (takers.MustSkipNothing(*taker)) takers.ExpectOthers(Takers::From::kEarlierLeader, /*until_ms=*/0);
   swept_.insert(subscription.id);
   if (is_new && !takers.alike()) LookAgain(subscription, {});
   return id;
@@ -148,8 +148,10 @@ absl::Status GroupFilters::Ask(Subscription& subscription, const PullCommand& pu
   if (pull.filter_is == PullCommand::FilterIs::kOfMember && members_.Find(pull.group, client_id) != nullptr)
     return Add(subscription, {.filter = pull.filter, .member = AsClassic(pull.client), .client_id = client_id})
         .status();
-  RenewIfIdle(subscription);
-  subscription.takers.NoteReader(context_.NowMs() + absl::ToInt64Milliseconds(pull.wait) + kReaderPausesMs);
+  PauseIfIdle(subscription);
+  subscription.takers.ran_until_ms_ = context_.NowMs();
+  if (const uint64_t reader = clients_.Find(pull.client))
+    subscription.takers.without_filter_.insert({.client = reader});
   EndUnused(subscription);
   return absl::OkStatus();
 }
@@ -268,19 +270,23 @@ void GroupFilters::AddAnnounced(Subscription& subscription, const GroupMember& m
 
 absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wish& wish) {
   Takers& takers = subscription.takers;
-  const bool is_first = RenewIfIdle(subscription);
+  const bool is_first = PauseIfIdle(subscription);
+  takers.ran_until_ms_ = context_.NowMs();
   if (wish.replaces) takers.Leave(*wish.replaces, /*until_ms=*/0);
   Takers::Taker* taker = takers.Find(wish.filter, wish.max_bytes);
   const bool is_new = taker == nullptr;
   if (is_new) {
     if (takers.heard() >= Takers::kMaxTakers) {
-      takers.refused_.insert(wish.member);  // so the filters without members end, if it stays
+      takers.without_filter_.insert(wish.member);  // so the filters without members end, if it stays
       EndUnused(subscription);
     }
     if (takers.heard() >= Takers::kMaxTakers) return RefuseFilter(subscription, wish.client_id);
     taker = &takers.Add(wish.filter, wish.max_bytes);
   }
   takers.Join(*taker, wish.member);
+  if (wish.until_ms == Takers::kUntilRevoked && taker->until_ms != wish.until_ms) {
+    if (SubscribedQueue* const first = KeeperOfFilters(subscription)) changes_.Changed(*first);
+  }
   taker->CountUntil(wish.until_ms);
   const uint64_t id = taker->id;
   if (std::exchange(takers.changed_here_, false)) report_(subscription);
@@ -299,6 +305,7 @@ absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wis
 void GroupFilters::Left(const GroupMember& member) {
   consumers_.ForEachOfGroup(member.group, [&](Subscription& subscription) {
     subscription.takers.Leave(AsClassic(member.client), context_.NowMs() + MemoryMs());
+    subscription.takers.without_filter_.erase(Takers::Member{.client = clients_.Find(member.client)});
   });
 }
 
@@ -322,11 +329,14 @@ void GroupFilters::ClientsGone(const std::vector<uint64_t>& clients, std::string
   consumers_.ForEachOfGroup(group, leave);
 }
 
-bool GroupFilters::RenewIfIdle(Subscription& subscription) {
+bool GroupFilters::PauseIfIdle(Subscription& subscription) {
   const int64_t now_ms = context_.NowMs();
-  if (subscription.takers.HasMember(now_ms) || !SharesMessages(subscription)) return false;
+  if (subscription.takers.HasMember() || !SharesMessages(subscription)) return false;
+  // The last member may have been gone since its last call, so single calls add up to nothing.
+  const int64_t since_ms = std::exchange(subscription.takers.ran_until_ms_, now_ms);
   for (Takers::Taker& taker : subscription.takers.all()) {
-    if (taker.Lasts() && taker.here) taker.CountUntil(now_ms + std::max<int64_t>(MemoryMs(), 1));
+    const int64_t left_ms = std::max<int64_t>(std::min(taker.until_ms - since_ms, MemoryMs()), 1);
+    if (taker.Lasts() && taker.here) taker.CountUntil(now_ms + left_ms);
   }
   return true;
 }
@@ -358,7 +368,7 @@ void GroupFilters::AwaitSilentClients() {
 
 void GroupFilters::EndUnused(Subscription& subscription) {
   const int64_t now_ms = context_.NowMs();
-  const bool is_idle = RenewIfIdle(subscription);
+  const bool is_idle = PauseIfIdle(subscription);
   for (Takers::Taker& taker : subscription.takers.all()) {
     if (!taker.here || !taker.members.empty() || now_ms >= taker.inherited_until_ms) continue;
     // Nothing says when that member leaves, so its time afterwards begins anew every second.
@@ -400,7 +410,8 @@ bool GroupFilters::HasSilentClient(Subscription& subscription, const Takers::Tak
   common::CountVisits(members.size());
   const bool must_be_there = taker != nullptr && taker->is_revoked;
   return std::ranges::any_of(members, [&](uint64_t number) {
-    return !heard.contains(number) && !clients_.IsGuest(number) && !(must_be_there && clients_.HasHungUp(number));
+    return !heard.contains(number) && !clients_.IsGuest(number) &&
+           !(must_be_there && clients_.PresenceOf(number) == Presence::kHungUp);
   });
 }
 

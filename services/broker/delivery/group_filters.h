@@ -23,8 +23,9 @@
 namespace fulmar::broker {
 
 // Decides which filters of a group count (Takers). A filter counts while a member has it, however long that member does
-// not ask for messages. Afterwards, it counts until other members have run for ShardOptions::filter_memory without a
-// break, or until an operator sets the filters. Those that an operator has declared always count.
+// not ask for messages. Afterwards, it counts until other members have run for ShardOptions::filter_memory in all, or
+// until an operator sets the filters. Only that ends the filter of a caller without a session. Those that an operator
+// has declared always count.
 //
 //   Member           has its filter from       until
 //   a receiver       its settings or receive   it asks with another one, leaves the group, or is gone (ClientTable)
@@ -90,8 +91,8 @@ class GroupFilters {
   absl::StatusOr<uint64_t> Add(Subscription& subscription, const Wish& wish);
   bool IsGuest(Subscription& subscription, const ReceiveCommand& command) const;
   absl::StatusOr<uint64_t> AddGuest(Subscription& subscription, const Wish& wish);
-  // While the group has no member, the time of its filters begins anew. Returns whether it has none.
-  bool RenewIfIdle(Subscription& subscription);
+  // While the group has no member, the time of its filters stands still. Returns whether it has none.
+  bool PauseIfIdle(Subscription& subscription);
   // Those that were there before the subscription.
   void AddEarlierMembers(Subscription& subscription);
   void AddPromised(Subscription& subscription, const Promise& promise, const Filter& filter);

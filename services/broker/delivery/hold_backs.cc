@@ -10,8 +10,6 @@ namespace {
 constexpr int64_t kWaitingForEachOut = 10;
 // For waits whose end wakes nobody. A subscription has one timer, so a longer time would put off all other looks.
 constexpr int64_t kLookAgainMs = 200;
-// A reason is reported for this much longer, which bridges the time between two calls of a consumer.
-constexpr int64_t kBetweenCallsMs = 2000;
 
 }  // namespace
 
@@ -86,7 +84,7 @@ void HoldBacks::NoteOverQuota(Subscription& subscription) {
 }
 
 void HoldBacks::Note(Subscription& subscription, HoldBack reason, int64_t for_ms) {
-  subscription.hold_backs.Note(reason, context_.NowMs() + for_ms + kBetweenCallsMs);
+  subscription.hold_backs.Note(reason, context_.NowMs() + for_ms + times::kMomentMs);  // until the consumer's next call
 }
 
 std::vector<HoldBack> HoldBacks::Report(const Subscription& subscription) const {
@@ -100,6 +98,7 @@ std::vector<HoldBack> HoldBacks::Report(const Subscription& subscription) const 
   const ChannelReaders* const channels = subscription.channels();
   if (channels != nullptr && !channels->loads_from && channels->members.size() == 0)
     reasons.push_back(HoldBack::kNoChannels);
+  if (channels != nullptr && channels->wait_for_vanished) reasons.push_back(HoldBack::kSubscriberVanished);
   std::ranges::sort(reasons);
   return reasons;
 }

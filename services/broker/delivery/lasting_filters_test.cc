@@ -68,6 +68,50 @@ TEST_P(IdleGroupTest, SingleCallsWithANarrowerFilterSkipNothingHoweverManyThereA
   EXPECT_THAT(Get(By("service", "*")), ElementsAre("p1", "p2"));
 }
 
+TEST_P(IdleGroupTest, ShortRunsOfAJobAddUpAndEndAFilterThatItHasDropped) {
+  Get(By("job", "p || r"));
+  shard->ClientTerminated({.client_id = "job"}, "g");
+  Put({"r1"});
+
+  for (int run = 0; run < 6; ++run) {
+    scheduler.RunFor(absl::Hours(1));
+    EXPECT_TRUE(run > 3 || Row().lag == 1) << "it has ended in run " << run;
+    Run("job", "p", absl::Seconds(40));
+    shard->ClientTerminated({.client_id = "job"}, "g");
+  }
+
+  EXPECT_EQ(Row().lag, 0);
+}
+
+TEST_F(LastingFiltersTest, OnlyAnOperatorEndsTheFilterOfACallerWithoutASession) {
+  const auto single_call = [](const std::string& tags) {
+    return ReceiveCommand{.client = {.client_id = "one address", .has_no_session = true},
+                          .filter = *Filter::Parse(FilterKind::kTag, tags)};
+  };
+  Start();
+  Get(single_call("v"));
+  Crash();
+  Put({"v1", "m1"});
+  Pass(absl::Hours(4), [&] { Get(single_call("m")); });
+  Crash();
+  Pass(absl::Minutes(10), [&] { Get(single_call("m")); });
+  EXPECT_THAT(Get(single_call("v")), ElementsAre("v1"));
+
+  Put({"v2"});
+  SetFilters({});
+  Beat("one address");
+  Get(By("service", "m"));
+  EXPECT_EQ(Row().lag, 0) << "other calls from its address have kept it";
+
+  Get(single_call("v"));
+  Put({"v3"});
+  Get(single_call("m"));
+  EXPECT_EQ(Row().lag, 1);
+  SetFilters({});
+  Get(single_call("m"));
+  EXPECT_EQ(Row().lag, 0);
+}
+
 TEST_P(IdleGroupTest, AGuestSkipsNothingHoweverLongItStays) {
   Put({"p1", "r1", "p2"});
 

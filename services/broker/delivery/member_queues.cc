@@ -15,10 +15,6 @@
 namespace fulmar::broker {
 namespace {
 
-constexpr absl::Duration kLastOffsets = absl::Seconds(2);  // of a client that has left
-// A member that does not pull for so long has fetched all that it has room for.
-constexpr absl::Duration kPullsPause = absl::Seconds(2);
-
 std::string PlaceText(const SubscribedQueue& queue) {
   return absl::StrCat("queue ", queue.queue.id.queue, " of topic '", queue.subscription.topic_name(), "'");
 }
@@ -202,7 +198,7 @@ absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, 
   Loan& loan = loans_[KeyOf(*queue)];
   loan.reader.clear();
   loan.given_to = std::max(loan.given_to, queue->progress.cursor());
-  FULMAR_RETURN_IF_ERROR(Lend(*queue, loan, client, kSilence));
+  FULMAR_RETURN_IF_ERROR(Lend(*queue, loan, client, times::kLoanMs));
   loan.chooses = queue->subscription.start_choice.is_open();
   if (loan.chooses) {
     loan.given_to = INT64_MAX;
@@ -235,7 +231,7 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
     Loan& loan = found->second;
     if (loan.waits) return false;
     if (loan.client_id == client.client_id && queue->loan.IsLent(context_)) {
-      loan.until_ms = std::max(loan.until_ms, In(kSilence));
+      loan.until_ms = std::max(loan.until_ms, In(times::kLoanMs));
       Publish(*queue, loan);
     }
     // Members repeat their offset, also when the cursor has gone on over what receivers had finished.
@@ -290,7 +286,8 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   Loan& loan = loans_[KeyOf(*own)];
   if (!pull.lacks_place && IsFromElsewhere(*own, pull.client, pull.offset)) Moved(*own);
   loan.given_to = std::max(loan.given_to, own->progress.cursor());
-  FULMAR_RETURN_IF_ERROR(Lend(*own, loan, pull.client, pull.wait + kSilence));  // the answer sets the time anew
+  FULMAR_RETURN_IF_ERROR(Lend(*own, loan, pull.client,
+                              absl::ToInt64Milliseconds(pull.wait) + times::kLoanMs));  // the answer sets the time anew
   BeginAt(*own, &loan, pull.client, pull.offset);
   const int64_t cursor = own->progress.cursor();
   // Go also pulls without a place when it has forgotten its saved offsets. Its name may have changed since its last
@@ -308,7 +305,7 @@ void MemberQueues::AnsweredWithoutPlace(const PullCommand& pull, const Group& gr
   const absl::StatusOr<Queue*> queue = FindQueue(context_, pull.topic, pull.queue);
   if (!pull.has_queue || !queue.ok() || outcome.outside) return;
   Given& given = given_without_place_[{group.number, (*queue)->id}];
-  given.until_ms = In(GroupMembers::kSilence);
+  given.until_ms = In(times::kMemberSilenceMs);
   if (!pull.client.remembers_offset || pull.offset <= given.to || pull.offset <= StartOf(context_, group, **queue))
     given.to = std::max(given.to, outcome.next_offset);
 }
@@ -339,7 +336,7 @@ void MemberQueues::Answered(SubscribedQueue& queue, const PullCommand& pull, con
   if (!outcome.messages.empty()) loan.fetched_to = outcome.messages.back().offset + 1;
   if (outcome.messages.empty() && outcome.next_offset == loan.stopped_at && !queue.loan.IsLent(context_)) return;
   // After an empty answer, a member that still has the queue asks again at once.
-  loan.until_ms = In(outcome.messages.empty() && !outcome.outside ? kSilence / 3 : kSilence);
+  loan.until_ms = In(outcome.messages.empty() && !outcome.outside ? times::kReturnsMs : times::kLoanMs);
   Publish(queue, loan);
 }
 
@@ -364,7 +361,7 @@ bool MemberQueues::ReceiversWork(const SubscribedQueue& queue) const {
   // They had finished when the queue was locked. What seems to be out lost its acknowledgement in a crash.
   if (locks_.UntilMs(group, queue.queue.id) > context_.NowMs()) return false;
   if (progress.HasHeld()) return true;
-  const int64_t all_heard_ms = In(-context_.options.client_silence);
+  const int64_t all_heard_ms = In(-absl::ToInt64Milliseconds(context_.options.client_silence));
   bool works = false, has_unknown_client = false;
   progress.ForEachOut([&](const Flight& flight) {
     has_unknown_client = has_unknown_client || (flight.client == 0 && !flight.excused);
@@ -376,13 +373,13 @@ bool MemberQueues::ReceiversWork(const SubscribedQueue& queue) const {
                      [&](const std::string& id) { return members_.Find(group, id) == nullptr; });
 }
 
-absl::Status MemberQueues::Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time) {
+absl::Status MemberQueues::Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, int64_t for_ms) {
   loan.is_read = true;
   Note(queue, loan);
   loan.client_id = client.client_id;
   loan.waits = ReceiversWork(queue);
-  if (!loan.waits) loan.until_ms = std::max(loan.until_ms, In(time));
-  if (loan.waits && !queue.loan.IsLent(context_)) loan.until_ms = In(kWaitForReceivers);
+  if (!loan.waits) loan.until_ms = std::max(loan.until_ms, In(for_ms));
+  if (loan.waits && !queue.loan.IsLent(context_)) loan.until_ms = In(times::kLongestCallMs);
   Publish(queue, loan);
   if (!loan.waits) return absl::OkStatus();
   return NotYet(absl::StrCat("other members of group '", queue.subscription.group_name(),
@@ -438,7 +435,7 @@ bool MemberQueues::Lock(Group& group, const QueueName& name, const ClientRef& cl
   SubscribedQueue& queue = **entered;
   const bool receivers_work = ReceiversWork(queue);
   if (!receivers_work && !locks_.Lock(group_name, queue.queue.id, client.client_id, context_.NowMs())) return false;
-  return Lend(queue, loans_[KeyOf(queue)], client, kSilence).ok();
+  return Lend(queue, loans_[KeyOf(queue)], client, times::kLoanMs).ok();
 }
 
 void MemberQueues::Unlock(const std::string& group, const QueueName& name, const ClientRef& client) {
@@ -457,7 +454,7 @@ void MemberQueues::AwaitMembers(const std::string& group) {
     if (subscription.instance != nullptr) return;
     for (const auto& queue : consumers_.AllQueuesOf(subscription)) {
       Loan& loan = loans_[KeyOf(*queue)];
-      if (loan.client_id.empty()) loan.until_ms = std::max(loan.until_ms, In(GroupMembers::kGathering));
+      if (loan.client_id.empty()) loan.until_ms = std::max(loan.until_ms, In(times::kReturnsMs));
       Publish(*queue, loan);
     }
   });
@@ -473,7 +470,7 @@ void MemberQueues::Left(const GroupMember& member, bool said_so) {
       loan.client_id.clear();  // so that the offsets which still come do not keep the queue
       loan.waits = false;
       SubscribedQueue& queue = subscription.queues().At(it->first.second);
-      loan.until_ms = std::min(queue.loan.until_ms(), In(kLastOffsets));
+      loan.until_ms = std::min(queue.loan.until_ms(), In(times::kMomentMs));  // for its last offsets
       if (said_so) loan.is_read = false;
       Note(queue, loan);
       Publish(queue, loan);
@@ -500,18 +497,18 @@ void MemberQueues::Sweep() {
     SubscribedQueue& queue = consumers_.Find(it->first.first)->queues().At(it->first.second);
     if (std::exchange(loan.may_retake, false) || (loan.waits && !ReceiversWork(queue))) {
       loan.waits = false;
-      loan.until_ms = std::max(loan.until_ms, In(kWaitForReceivers));  // for the member, which is told now
+      loan.until_ms = std::max(loan.until_ms, In(times::kLongestCallMs));  // for the member, which is told now
       may_take.insert(queue.subscription.group_name());
     }
     if (loan.fence && !loan.fence->is_followed() && members_.Has(queue.subscription.group_name()))
-      loan.fence_until_ms = In(GroupMembers::kSilence);
+      loan.fence_until_ms = In(times::kMemberSilenceMs);
     if (loan.fence_until_ms <= now_ms) loan.fence.reset();
     Publish(queue, loan);
     if (!queue.loan.IsLent(context_)) {
       loan.waits = false;
       delivery_.Wake(queue.subscription);
     }
-    const bool is_over = !loan.fence && queue.loan.until_ms() < In(-GroupMembers::kSilence);
+    const bool is_over = !loan.fence && queue.loan.until_ms() < In(-times::kMemberSilenceMs);
     if (is_over) loan.is_read = false;
     Note(queue, loan);
     it = is_over ? loans_.erase(it) : std::next(it);
@@ -556,7 +553,7 @@ void MemberQueues::RestoreAll() {
 
 void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
   if (const bool has_topic = context_.state.FindTopic(note.topic_id) != nullptr; !has_topic || note.is_outdated) {
-    outdated_[name] = {.until_ms = In(GroupMembers::kSilence), .topic_id = has_topic ? note.topic_id : 0};
+    outdated_[name] = {.until_ms = In(times::kMemberSilenceMs), .topic_id = has_topic ? note.topic_id : 0};
     return;
   }
   // The note may have been written before the group's first progress.
@@ -599,8 +596,8 @@ void MemberQueues::Moved(SubscribedQueue& queue, ResetFence::Old old) {
   loan.fence.emplace(place, old);
   loan.saved = -1;
   loan.chooses = false;
-  loan.fence_until_ms = loan.may_pause_until_ms = In(GroupMembers::kSilence);
-  loan.tell_at_ms = In(kPullsPause);
+  loan.fence_until_ms = loan.may_pause_until_ms = In(times::kMemberSilenceMs);
+  loan.tell_at_ms = In(times::kMomentMs);  // if it does not pull by then, it has no room for more
   Note(queue, loan);
 }
 
@@ -616,7 +613,7 @@ void MemberQueues::OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted
       const Loan& loan = it->second;
       if (!loan.note) continue;
       const bool are_true = what == Deleted::kGroup && (!loan.fence || loan.fence->is_followed());
-      outdated_[loan.name] = {.until_ms = In(GroupMembers::kSilence),
+      outdated_[loan.name] = {.until_ms = In(times::kMemberSilenceMs),
                               .topic_id = are_true ? loan.note->topic_id : 0,
                               .offsets = OffsetsIn(loan)};
     }
@@ -644,7 +641,7 @@ void MemberQueues::OnGroupsChanged() {
 void MemberQueues::SweepOutdated() {
   for (auto it = outdated_.begin(); it != outdated_.end();) {
     auto& [name, outdated] = *it;
-    if (members_.Subscribes(name.group, name.topic)) outdated.until_ms = In(GroupMembers::kSilence);
+    if (members_.Subscribes(name.group, name.topic)) outdated.until_ms = In(times::kMemberSilenceMs);
     const bool is_over = outdated.until_ms <= context_.NowMs();
     const Group* const group = context_.state.FindGroup(name.group);  // notes are deleted with their group
     if (is_over) {
@@ -664,7 +661,7 @@ absl::Status MemberQueues::CheckFence(const SubscribedQueue& queue, Loan& loan, 
     loan.may_retake = !loan.fence->is_followed() && loan.client_id == client.client_id;
     return absl::OkStatus();
   }
-  if (members_.Find(group, client.client_id) != nullptr) loan.fence_until_ms = In(GroupMembers::kSilence);
+  if (members_.Find(group, client.client_id) != nullptr) loan.fence_until_ms = In(times::kMemberSilenceMs);
   return errors::IllegalOffset(absl::StrCat("group '", group, "' was reset in ", PlaceText(queue), " and is at ",
                                             queue.progress.cursor(), " now; offset ", offset, " would undo that"));
 }

@@ -28,14 +28,12 @@ absl::StatusOr<Queue*> FindQueue(ShardContext& context, const std::string& topic
 // A queue belongs to one kind of clients at a time:
 //
 //   receivers have it ── a member asks ─► nothing new goes out ── what was out is done ─► the member has it
-//        ▲                                     │ for kWaitForReceivers                          │
+//        ▲                                     │ for times::kLongestCallMs                      │
 //        └─────────────────────────────────────┴─────── it is silent, and has no lock ◄─────────┘
 //
 // Borrows everything. Crash: a new leader finds locks, fences and the topics of the members' offsets in LoanNotes.
 class MemberQueues {
  public:
-  static constexpr absl::Duration kWaitForReceivers = absl::Seconds(10), kSilence = absl::Seconds(15);
-
   MemberQueues(ShardContext& context, Consumers& consumers, QueueChanges& changes, Delivery& delivery,
                const ClientTable& clients, GroupMembers& members, QueueLocks& locks)
       : context_(context),
@@ -144,7 +142,7 @@ class MemberQueues {
   using Key = std::pair<uint64_t, int32_t>;  // subscription, queue
 
   static Key KeyOf(const SubscribedQueue& queue) { return {queue.subscription.id, queue.queue.id.queue}; }
-  int64_t In(absl::Duration time) const { return context_.NowMs() + absl::ToInt64Milliseconds(time); }
+  int64_t In(int64_t ms) const { return context_.NowMs() + ms; }
   SubscribedQueue* Find(const Group& group, const Queue& queue, const ClientRef& client);
   absl::StatusOr<SubscribedQueue*> Enter(Group& group, const QueueName& name, const ClientRef& client);
   absl::StatusOr<SubscribedQueue*> FindOrSubscribe(Group& group, const QueueName& name, const ClientRef& client);
@@ -161,7 +159,7 @@ class MemberQueues {
   // The next leader must know where the group is in the queue.
   void KeepPlace(SubscribedQueue& queue);
   bool ReceiversWork(const SubscribedQueue& queue) const;
-  absl::Status Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, absl::Duration time);
+  absl::Status Lend(SubscribedQueue& queue, Loan& loan, const ClientRef& client, int64_t for_ms);
   // Lets receivers see until when the queue is not theirs.
   void Publish(SubscribedQueue& queue, const Loan& loan);
   absl::Status CheckFence(const SubscribedQueue& queue, Loan& loan, const ClientRef& client, int64_t offset);

@@ -12,8 +12,6 @@ namespace {
 
 // Between the shards of a topic, so that their suspects do not meet in one consumer twice.
 constexpr absl::Duration kShardsApart = absl::Seconds(15);
-// For a client whose stream has ended to open another one, and to settle or keep its messages there.
-constexpr absl::Duration kTimeForNewStream = absl::Seconds(5);
 
 // For messages that no listener may have seen: their client has said goodbye, or the server or a change of leader has ended their stream.
 void SpareLastAttempt(Flight& flight, const index::RetryPolicy& policy) {
@@ -77,7 +75,7 @@ absl::Duration RetryTimes::WaitAfterClient(const Subscription& subscription, con
   return RetryDelay(policy, flight.attempt) + turn * kShardsApart;
 }
 
-void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Gone how, std::string_view group) {
+void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Presence how, std::string_view group) {
   if (clients.empty()) return;
   const auto gone = [clients](uint64_t client) { return std::binary_search(clients.begin(), clients.end(), client); };
   absl::btree_map<uint64_t, int64_t> messages_of;
@@ -88,7 +86,7 @@ void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Gone how, std
       });
     }
   };
-  if (how == Gone::kVanished) consumers_.ForEachWithOut(count);
+  if (how == Presence::kVanished) consumers_.ForEachWithOut(count);
   auto give_back = [this, clients, how, gone, messages_of](Subscription& subscription) mutable {
     const int64_t now_ms = context_.NowMs();
     for (const uint64_t client : clients) {
@@ -97,9 +95,9 @@ void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Gone how, std
     }
     const index::RetryPolicy& policy = subscription.group->definition.retry;
     const auto end_ms = [&](Flight& flight) {
-      if (flight.excused) return how == Gone::kSaidSo ? now_ms + absl::ToInt64Milliseconds(context_.options.give_back_delay) : flight.until_ms;
-      if (how == Gone::kSaidSo) SpareLastAttempt(flight, policy);
-      if (how == Gone::kVanished) Blame(flight, messages_of[flight.client] > 1, policy);
+      if (flight.excused) return how == Presence::kLeft ? now_ms + absl::ToInt64Milliseconds(context_.options.give_back_delay) : flight.until_ms;
+      if (how == Presence::kLeft) SpareLastAttempt(flight, policy);
+      if (how == Presence::kVanished) Blame(flight, messages_of[flight.client] > 1, policy);
       return now_ms + absl::ToInt64Milliseconds(WaitAfterClient(subscription, flight));
     };
     for (auto& queue : subscription.queues()) {
@@ -132,7 +130,7 @@ void RetryTimes::StreamEnded(const StreamRef& stream, StreamEnd how) {
       if (how == StreamEnd::kEnded) SpareLastAttempt(flight, subscription.group->definition.retry);
       if (how == StreamEnd::kEndedByRegistry) flight.excused = true;
       if (how == StreamEnd::kBroken) Blame(flight, held > 1, subscription.group->definition.retry);
-      return now_ms + absl::ToInt64Milliseconds(std::max(kTimeForNewStream, WaitAfterClient(subscription, flight)));
+      return now_ms + absl::ToInt64Milliseconds(std::max(absl::Milliseconds(times::kReturnsMs), WaitAfterClient(subscription, flight)));
     };
     for (auto& queue : subscription.queues()) {
       const int64_t given = how == StreamEnd::kClosed ? queue->progress.ReturnIf(is_held, now_ms) : queue->progress.GiveBackIf(is_held, now_ms, end_ms);

@@ -32,8 +32,7 @@ class RetryTimes {
   // Looks after `queue` from now on, and at what its last change made possible (QueueChanges::Changed).
   void Watch(SubscribedQueue& queue);
   // These clients (ascending) hold nothing any more, in `group` or, if that is empty, anywhere. kVanished: without a word, so perhaps because of a message.
-  enum class Gone { kSaidSo, kVanished };
-  void ClientsGone(const std::vector<uint64_t>& clients, Gone how, std::string_view group = "");
+  void ClientsGone(const std::vector<uint64_t>& clients, Presence how, std::string_view group = "");
   // A classic client pulls now, and has dropped what it had popped.
   void StoppedPopping(Subscription& subscription, uint64_t client);
   // The same for what one stream holds. Unless its client has closed it, they have a few seconds to go on with a new one.

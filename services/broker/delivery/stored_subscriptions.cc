@@ -13,7 +13,6 @@ namespace {
 constexpr int kSubscriptionsPerStep = 100;
 constexpr size_t kMaxReportsUnderWay = 64;  // they share the syncs of the offset service
 constexpr absl::Duration kReportPause = absl::Seconds(1), kFetchPatience = absl::Seconds(1);
-constexpr absl::Duration kStartPatience = absl::Seconds(30);
 
 // A start that a classic member has chosen is in the basis of the place, and so also in its progress.
 absl::Time FirstStartOf(const Subscription& place) {
@@ -112,7 +111,7 @@ void StoredSubscriptions::OnAdded(Subscription& place) {
                                  !context_.conflicts.contains(place.topic_name());
   if (!may_start_earlier) return;
   place.start_wait.Begin();
-  context_.After(kStartPatience, WhileServing([this, number = place.id] {
+  context_.After(absl::Milliseconds(times::kAwaitsStartMs), WhileServing([this, number = place.id] {
                    if (Subscription* const waiting = consumers_.Find(number)) StopWaiting(*waiting);
                  }));
 }

@@ -9,6 +9,7 @@ namespace fulmar::broker {
 
 ClientRef ClientOf(const v2edge::CallInfo& call) {
   const v2edge::ClientTraits traits = v2edge::TraitsOf(call.language);
+  const bool is_single_call = call.language == "JSON";
   using Guest = ClientRef::Guest;
   const Guest guest = call.guest.empty() ? Guest::kNo : call.guest == "consumes" ? Guest::kConsumes : Guest::kLooks;
   return {.client_id = std::string(call.client_id),
@@ -16,7 +17,8 @@ ClientRef ClientOf(const v2edge::CallInfo& call) {
           .may_lack_stream = traits.may_lack_stream,
           .pauses_after_errors = traits.pauses_after_errors,
           .nonce = call.nonce,
-          .chooses_ids = call.language == "JSON" || call.client_id == v2edge::kGivenIdsClient,
+          .chooses_ids = is_single_call || call.client_id == v2edge::kGivenIdsClient,
+          .has_no_session = is_single_call,
           .guest = guest,
           .quota = call.caller.quota()};
 }

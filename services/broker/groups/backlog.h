@@ -10,9 +10,10 @@
 
 namespace fulmar::broker {
 
-// Groups that nobody uses in this mode and clients of broadcast groups that are gone don't count.
+// Groups that nobody uses in this mode don't count. Nor does a client of a broadcast group that is gone, while others
+// read the topic.
 inline bool CountsInBacklog(const Subscription& reader) {
-  return reader.in_use() && (reader.instance == nullptr || reader.instance->here);
+  return reader.in_use() && (reader.instance == nullptr || reader.instance->here || reader.succession->is_awaited());
 }
 // The lowest offset that the subscription has not consumed.
 int64_t CursorIn(const Subscription& reader, size_t queue);

@@ -1,33 +1,22 @@
-// The part of Consumers that lets a new client of a broadcast group go on, in each topic, where the clients of its host
-// stood that are gone.
-//
-// Several that have ended together are a cohort. Nothing says which new client continues which, so as many as have
-// ended begin at the oldest of their places. And on a host with several clients, any new one may have taken the place
-// of another, so there a place counts for ten minutes after its end, however many have taken it.
-//
-// The client of a machine that has died looks like a second process on its host. If it has unfinished messages, the new
-// client takes its place for now, and gets nothing until the old one speaks or has been silent for too long. So it
-// misses nothing if the leader changes meanwhile, and gets no later message first. An idle one keeps its place:
-// it may be a neighbour that has died just then, whose own successor is still to come.
+#include "services/broker/groups/broadcast_starts.h"
+
 #include <algorithm>
 #include <functional>
 #include <utility>
 #include <vector>
 
 #include "services/broker/base/attempts.h"
-#include "services/broker/groups/consumers.h"
 #include "services/broker/groups/removed_messages.h"
 #include "services/common/base/status.h"
 
 namespace fulmar::broker {
 namespace {
 
-// Ten minutes, and one for a new leader, which knows only roughly when a client was last seen.
-constexpr int64_t kEndedTogetherMs = 11 * int64_t{60'000};
-constexpr absl::Duration kJustCreatedAgain = absl::Minutes(10);
+// A new leader knows only roughly when a client was last seen.
+constexpr int64_t kEndedTogetherMs = times::kRestartMs + times::kSeenIsStoredMs;
 
 bool IsYoung(const ShardContext& context, const index::TopicDefinition& topic) {
-  return context.env.clock.Now() - topic.created < kJustCreatedAgain;
+  return context.env.clock.Now() - topic.created < absl::Milliseconds(times::kRestartMs);
 }
 
 // Any client may have read the earlier topic, on another shard or under another leader. Until the deletions before a
@@ -92,7 +81,7 @@ void InheritBlame(const GroupQueue& predecessor, const index::QueueProgress& inh
 
 }  // namespace
 
-void Consumers::EnterConnectedClients(const std::string& group) {
+void BroadcastStarts::EnterConnectedClients(const std::string& group) {
   const Group* const found = context_.state.FindGroup(group);
   if (found == nullptr || found->definition.mode != index::ConsumeMode::kBroadcast) return;
   for (const std::string& client_id : clients_.MembersOf(group)) {
@@ -102,18 +91,19 @@ void Consumers::EnterConnectedClients(const std::string& group) {
   }
 }
 
-absl::StatusOr<Subscription*> Consumers::EnterBroadcast(Group& group, Topic& topic, const ClientRef& client,
-                                                        Subscribes when) {
+absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic, const ClientRef& client,
+                                                     Consumers::Subscribes when) {
   const int64_t now_ms = context_.NowMs();
   const std::string& name = group.definition.name;
-  Subscription* const known = Find(name, topic.definition.topic_id, BroadcastInstances::IdOf(client.client_id));
+  Subscription* const known =
+      consumers_.Find(name, topic.definition.topic_id, BroadcastInstances::IdOf(client.client_id));
   // The stream of a dead client goes on asking.
   if (known != nullptr && client.by_stream &&
       clients_.LifeSince(client.client_id, now_ms, now_ms) == ClientTable::Life::kEnded)
-    return &Ensure(group, topic, known->instance, when);
+    return &consumers_.Ensure(group, topic, known->instance, when);
   FULMAR_ASSIGN_OR_RETURN(BroadcastInstances::Instance* const instance,
                           instances_.Enter(name, client.client_id, now_ms));
-  Subscription& own = Ensure(group, topic, instance, when);
+  Subscription& own = consumers_.Ensure(group, topic, instance, when);
   own.succession->LeaveCohort();
   if (known != nullptr) return &own;
   own.succession->Begin(now_ms);
@@ -131,7 +121,7 @@ absl::StatusOr<Subscription*> Consumers::EnterBroadcast(Group& group, Topic& top
   return &own;
 }
 
-bool Consumers::HasHostReadDeletedTopic(const Subscription& own) {
+bool BroadcastStarts::HasHostReadDeletedTopic(const Subscription& own) {
   bool has_taken = false, has_read = false;
   instances_.ForEachOf(own.group_key, [&](BroadcastInstances::Instance& other) {
     if (has_taken || !other.deleted_topics.contains(own.topic_name())) return;
@@ -143,23 +133,36 @@ bool Consumers::HasHostReadDeletedTopic(const Subscription& own) {
   return has_read;
 }
 
-std::vector<Subscription*> Consumers::OtherPlaces(const Subscription& own) {
+std::vector<Subscription*> BroadcastStarts::PlacesOfHost(const std::string& group, uint32_t topic_id,
+                                                         std::string_view client_id) {
   std::vector<Subscription*> places;
-  instances_.ForEachOf(own.group_key, [&](const BroadcastInstances::Instance& other) {
-    if (!BroadcastInstances::IsSameHost(other.client_id, own.instance->client_id)) return;
-    Subscription* const place = Find(own.group_key, own.topic->definition.topic_id, other.id);
-    if (place == nullptr || place == &own) return;
-    places.push_back(place);
+  instances_.ForEachOf(group, [&](const BroadcastInstances::Instance& other) {
+    if (!BroadcastInstances::IsSameHost(other.client_id, client_id)) return;
+    if (Subscription* const place = consumers_.Find(group, topic_id, other.id)) places.push_back(place);
   });
   return places;
 }
 
-void Consumers::ChoosePredecessors(Subscription& own) {
+bool BroadcastStarts::MayInheritBacklog(const Group& group, const Topic& topic, std::string_view client_id,
+                                        const std::vector<int64_t>& arrival) {
+  const auto is_behind = [&arrival](const auto& queue) {
+    return queue->number < std::ssize(arrival) &&
+           queue->progress.cursor() < arrival[static_cast<size_t>(queue->number)];
+  };
+  const auto has_backlog = [&](const Subscription* place) {
+    return !clients_.Connected(place->client_id()) && !place->succession->is_succeeded() &&
+           std::ranges::any_of(place->queues(), is_behind);
+  };
+  return std::ranges::any_of(PlacesOfHost(group.definition.name, topic.definition.topic_id, client_id), has_backlog);
+}
+
+void BroadcastStarts::ChoosePredecessors(Subscription& own) {
   Succession& succession = *own.succession;
   const int64_t now_ms = context_.NowMs();
   std::vector<Subscription*> gone, silent, taken;
   bool has_neighbour = false;
-  for (Subscription* const place : OtherPlaces(own)) {
+  for (Subscription* const place : PlacesOfHost(own.group_key, own.topic_id, own.client_id())) {
+    if (place == &own) continue;
     const auto life = clients_.LifeSince(place->instance->client_id, succession.since_ms(), now_ms);
     if (life == ClientTable::Life::kShown || place->id > own.id) {
       has_neighbour = true;
@@ -191,13 +194,11 @@ void Consumers::ChoosePredecessors(Subscription& own) {
   succession.Follow(std::move(predecessors), is_in_doubt);
 }
 
-void Consumers::BeginAgain(Subscription& own) {
-  for (std::unique_ptr<SubscribedQueue>& renewed : own.queues_.all_) {
-    Renew(renewed, renewed->own_start_);
-    SubscribedQueue& queue = *renewed;
+void BroadcastStarts::BeginAgain(Subscription& own) {
+  consumers_.BeginAgain(own, [&](SubscribedQueue& queue) {
     std::vector<GroupQueue*> places;
     for (const uint64_t predecessor : own.succession->predecessors()) {
-      const Subscription* const before = Find(predecessor);
+      const Subscription* const before = consumers_.Find(predecessor);
       SubscribedQueue* const theirs = before == nullptr ? nullptr : before->queues().Find(queue.number);
       if (theirs != nullptr) places.push_back(&theirs->progress);
     }
@@ -205,16 +206,15 @@ void Consumers::BeginAgain(Subscription& own) {
       index::QueueProgress inherited = InheritedFrom(places, context_.WallMinusSteady());
       // The stream of a dead predecessor goes on taking messages, or passing over them.
       index::CutAt(queue.own_start_, inherited);
-      Restore(queue, inherited);
+      consumers_.Restore(queue, inherited);
       InheritBlame(*places.front(), inherited, own.group->definition.retry, queue.progress);
     }
     if (const uint64_t lost = PassRemovedMessages(queue); lost > 0 && !own.start_is_in_doubt())
       context_.observer().OnLost(own.topic_name(), own.group_name(), lost);
-    on_restored_(queue);
-  }
+  });
 }
 
-void Consumers::DecideStarts(absl::FunctionRef<void(SubscribedQueue&)> moved,
+void BroadcastStarts::Decide(absl::FunctionRef<void(SubscribedQueue&)> moved,
                              absl::FunctionRef<void(Subscription&)> decided) {
   const auto decide = [&](Subscription& own) {
     if (!own.start_is_in_doubt()) return;
@@ -227,34 +227,39 @@ void Consumers::DecideStarts(absl::FunctionRef<void(SubscribedQueue&)> moved,
     if (!own.start_is_in_doubt()) decided(own);
   };
   instances_.ForEach([&](const std::string& group, const BroadcastInstances::Instance& instance) {
-    ForEachOfInstance(group, instance.id, decide);
+    consumers_.ForEachOfInstance(group, instance.id, decide);
   });
 }
 
-void Consumers::DropSucceeded(Ended& ended) {
+void BroadcastStarts::NoteLastReaders() {
+  absl::btree_map<std::pair<const Group*, uint32_t>, int64_t> last_seen_ms;  // only for looking up
+  std::vector<Subscription*> places;
+  instances_.ForEach([&](const std::string& group, const BroadcastInstances::Instance& instance) {
+    consumers_.ForEachOfInstance(group, instance.id, [&](Subscription& place) {
+      int64_t& last_ms = last_seen_ms.try_emplace({place.group, place.topic_id}, INT64_MIN).first->second;
+      last_ms = std::max(last_ms, instance.here ? INT64_MAX : instance.seen_ms);
+      places.push_back(&place);
+    });
+  });
+  for (Subscription* const place : places) {
+    place->succession->was_among_last_ =
+        place->instance->seen_ms + times::kSeenIsStoredMs >= last_seen_ms.at({place->group, place->topic_id});
+  }
+}
+
+std::vector<const Subscription*> BroadcastStarts::FindSucceeded() {
+  std::vector<const Subscription*> places;
   instances_.ForEach([&](const std::string& group, BroadcastInstances::Instance& instance) {
     if (instance.here || context_.NowMs() - instance.seen_ms < BroadcastInstances::kSucceededMs) return;
-    std::vector<uint32_t> topics;
+    const size_t before = places.size();
     bool has_other_places = !instance.deleted_topics.empty();
-    ForEachOfInstance(group, instance.id, [&](const Subscription& place) {
-      if (place.succession->is_succeeded()) topics.push_back(place.topic->definition.topic_id);
+    consumers_.ForEachOfInstance(group, instance.id, [&](const Subscription& place) {
+      if (place.succession->is_succeeded()) places.push_back(&place);
       has_other_places = has_other_places || !place.succession->is_succeeded();
     });
-    if (!topics.empty() && !has_other_places) instance.succeeded = true;
-    for (const uint32_t topic_id : topics)
-      Drop(std::move(groups_.find(group)->second.extract({instance.id, topic_id}).mapped()), ended);
+    if (places.size() > before && !has_other_places) instance.succeeded = true;
   });
-}
-
-void Consumers::ForEachOfInstance(const std::string& group, uint64_t instance,
-                                  absl::FunctionRef<void(Subscription&)> visit) {
-  const auto of_group = groups_.find(group);
-  if (of_group == groups_.end()) return;
-  const OfGroup& all = of_group->second;
-  for (auto it = all.lower_bound({instance, 0}); it != all.end() && it->first.first == instance; ++it) {
-    common::CountVisits(1);
-    if (Current(*it->second) != nullptr) visit(*it->second);
-  }
+  return places;
 }
 
 }  // namespace fulmar::broker

@@ -22,6 +22,7 @@ namespace fulmar::broker {
 struct ChannelReaders {
   ChannelMembers members;
   std::optional<std::string> loads_from = "";  // the next key to load; empty: the first; nothing: all are loaded
+  bool wait_for_vanished = false;  // at the last look, a message was there for a subscriber that has vanished
 
   // A group that has just become exclusive may still have several subscribers of a channel.
   bool MayGet(const index::GroupDefinition& group, uint64_t client, uint64_t channel) const {

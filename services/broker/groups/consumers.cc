@@ -7,6 +7,7 @@
 #include "services/broker/api/audits.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/backlog.h"
+#include "services/broker/groups/broadcast_starts.h"
 #include "services/broker/groups/group_start.h"
 #include "services/broker/groups/indexed_groups.h"
 #include "services/broker/groups/removed_messages.h"
@@ -19,12 +20,8 @@
 namespace fulmar::broker {
 namespace {
 
-// Push consumers look every 5 s for topics that were subscribed since, and ask for messages then.
-constexpr int64_t kFindsTopicsMs = 6000;
 constexpr absl::Duration kQueuesAreAddedWithin = absl::Minutes(1);  // to all subscriptions of a topic
 constexpr absl::Duration kJustCreated = absl::Seconds(5);
-// After a long outage, gRPC pauses for up to 144 s before it connects again, and the next heartbeat takes another 10 s.
-constexpr int64_t kReconnectsWithinMs = 155'000;
 
 // Whether this is one of the first leaders since the log was restored or recovered.
 bool FollowsRestore(Term term) {
@@ -46,8 +43,16 @@ bool HasOldOrder(const Subscription& subscription) {
 
 }  // namespace
 
+Consumers::Consumers(ShardContext& context, const ClientTable& clients, absl::AnyInvocable<void(SubscribedQueue&)> on_restored)
+    : context_(context),
+      clients_(clients),
+      on_restored_(std::move(on_restored)),
+      instances_({.max_per_group = context.options.max_broadcast_clients, .kept_ms = absl::ToInt64Milliseconds(context.options.broadcast_retention)}),
+      broadcast_starts_(std::make_unique<BroadcastStarts>(context, *this, clients)) {}
+
+Consumers::~Consumers() = default;
+
 void Consumers::Adopt(std::vector<index::QueueProgress> progress) {
-  heard_all_ms_ = context_.NowMs() + absl::ToInt64Milliseconds(context_.options.client_silence);
   earlier_groups_ = context_.state.groups_added();
   std::vector<ShardState::ProgressId> ids;
   for (index::QueueProgress& entry : progress) {
@@ -132,7 +137,7 @@ absl::StatusOr<Subscription*> Consumers::Enter(Group& group, Topic& topic, const
     return &subscription;
   }
   FULMAR_RETURN_IF_ERROR(NeedsAllChannels(group.definition, topic.definition, "broadcast"));
-  return EnterBroadcast(group, topic, client, when);
+  return broadcast_starts_->Enter(group, topic, client, when);
 }
 
 Subscription* Consumers::Find(std::string_view group, uint32_t topic_id, uint64_t instance) {
@@ -198,27 +203,12 @@ Subscription* Consumers::AddReader(Group& group, Topic& topic, const index::Queu
   const uint32_t topic_id = topic.definition.topic_id;
   if (group.deleting || Find(group.definition.name, topic_id, BroadcastInstances::IdOf(elsewhere.instance)) != nullptr) return nullptr;
   if (elsewhere.instance.empty()) return &Ensure(group, topic);
-  if (!IsArriving(topic_id) || MayInheritBacklog(group, topic, elsewhere.instance)) return nullptr;
+  if (!IsArriving(topic_id) || broadcast_starts_->MayInheritBacklog(group, topic, elsewhere.instance, arrivals_.at(topic_id))) return nullptr;
   return &Ensure(group, topic, RestoreInstance(elsewhere), Subscribes::kElsewhere);
 }
 
-bool Consumers::MayInheritBacklog(const Group& group, const Topic& topic, std::string_view client_id) {
-  const std::vector<int64_t>& arrival = arrivals_.at(topic.definition.topic_id);
-  bool may = false;
-  instances_.ForEachOf(group.definition.name, [&](const BroadcastInstances::Instance& other) {
-    if (!BroadcastInstances::IsSameHost(other.client_id, client_id) || clients_.Connected(other.client_id)) return;
-    const Subscription* const its = Find(group.definition.name, topic.definition.topic_id, other.id);
-    if (its == nullptr || its->succession->is_succeeded()) return;
-    for (const auto& queue : its->queues()) {
-      const auto number = static_cast<size_t>(queue->queue.id.queue);
-      may = may || (number < arrival.size() && queue->progress.cursor() < arrival[number]);
-    }
-  });
-  return may;
-}
-
 void Consumers::Follow(const Changes& changes, Receives receives) {
-  for (const std::string& group : changes.groups) EnterConnectedClients(group);
+  for (const std::string& group : changes.groups) broadcast_starts_->EnterConnectedClients(group);
   FollowOrders(changes, receives);
   for (const std::string& name : changes.topics) {
     const Topic* const topic = context_.state.FindTopic(name);
@@ -346,9 +336,10 @@ void Consumers::ExpectMembers(Subscription& subscription) const {
   if (added != context_.members_come_until_ms.end()) subscription.takers.ExpectOthers(Takers::From::kOtherShard, added->second);
   if (!subscription.queues().empty()) return;
   // The copy lacks the filters of members that came after it was made. Any client that has not asked yet may have one.
-  const int64_t silent_until_ms = heard_all_ms_ + absl::ToInt64Milliseconds(context_.options.auto_renew_limit);
+  const int64_t heard_all_ms = clients_.heard_all_ms();
+  const int64_t silent_until_ms = heard_all_ms + absl::ToInt64Milliseconds(context_.options.auto_renew_limit);
   if (FollowsRestore(context_.term) && now_ms < silent_until_ms) {
-    subscription.takers.ExpectOthers(Takers::From::kOtherShard, heard_all_ms_ + kReconnectsWithinMs);
+    subscription.takers.ExpectOthers(Takers::From::kOtherShard, heard_all_ms + times::kReconnectsMs);
     for (Takers::Taker& taker : subscription.takers.all()) {
       if (taker.unheard) taker.inherited_until_ms = silent_until_ms;
     }
@@ -359,8 +350,8 @@ void Consumers::ExpectMembers(Subscription& subscription) const {
   if ((moved || was_deleted) && !adopted_.contains({subscription.group_name(), {topic.topic_id, 0}, "", 0})) {
     // The move may be long over, so members that read by offset do not stop for this.
     subscription.takers.ExpectOthers(Takers::From::kEarlierLeader, now_ms + absl::ToInt64Milliseconds(context_.options.filter_memory));
-  } else if (heard_all_ms_ > now_ms && subscription.group->number <= earlier_groups_) {
-    subscription.takers.ExpectOthers(Takers::From::kEarlierLeader, heard_all_ms_);
+  } else if (heard_all_ms > now_ms && subscription.group->number <= earlier_groups_) {
+    subscription.takers.ExpectOthers(Takers::From::kEarlierLeader, heard_all_ms);
   }
 }
 
@@ -376,7 +367,7 @@ int64_t Consumers::BeginOf(const Group& group, const Queue& queue) const {
 // A client of a broadcast group begins when it subscribes.
 int64_t Consumers::BeginOf(const BroadcastInstances::Instance& instance, const Queue& queue, Subscribes when) const {
   const int64_t now_ms = context_.NowMs();
-  int64_t subscribed_ms = when != Subscribes::kBefore ? now_ms : std::max(instance.came_ms, now_ms - kFindsTopicsMs);
+  int64_t subscribed_ms = when != Subscribes::kBefore ? now_ms : std::max(instance.came_ms, now_ms - times::kFindsTopicsMs);
   if (now_ms - absl::ToInt64Milliseconds(context_.options.auto_renew_limit) < instance.owed_since_ms) subscribed_ms = std::min(subscribed_ms, instance.owed_since_ms);
   const absl::Time now = context_.env.clock.Now();
   const int64_t own = subscribed_ms >= now_ms ? queue.counters.next : FirstSince(now - absl::Milliseconds(now_ms - subscribed_ms), queue);
@@ -397,11 +388,15 @@ void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& prog
   queue.dismissals.ApplyTo(queue.progress);
   queue.fallbacks = Fallbacks(queue.progress.cursor(), progress);
   queue.reset_mark = ResetMark::Restore(progress, context_.term, context_.serials);
-  for (const index::MemberWish& member : progress.members) {
-    const absl::StatusOr<Filter> filter = Filter::Parse(member.sql ? FilterKind::kSql : FilterKind::kClassicTag, member.expression);
-    if (!filter.ok()) continue;
-    queue.subscription.takers.Remember(*filter, member.max_bytes, now_ms + absl::ToInt64Milliseconds(context_.options.filter_memory),
-                                       now_ms + absl::ToInt64Milliseconds(context_.options.auto_renew_limit));
+  const auto remember = [&](const index::MemberWish& wish) -> Takers::Taker* {
+    const absl::StatusOr<Filter> filter = Filter::Parse(wish.sql ? FilterKind::kSql : FilterKind::kClassicTag, wish.expression);
+    if (!filter.ok()) return nullptr;
+    return &queue.subscription.takers.Remember(*filter, wish.max_bytes, now_ms + absl::ToInt64Milliseconds(context_.options.filter_memory),
+                                               now_ms + absl::ToInt64Milliseconds(context_.options.auto_renew_limit));
+  };
+  for (const index::MemberWish& wish : progress.members) remember(wish);
+  for (const index::MemberWish& wish : progress.without_session) {
+    if (Takers::Taker* const taker = remember(wish)) taker->until_ms = Takers::kUntilRevoked;
   }
   for (const index::InFlight& message : progress.in_flight) RestoreBatch(queue.number, message, queue.subscription.batches);
 }
@@ -423,6 +418,14 @@ std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueu
   anew->writes = queue->writes.ForNewProgress();
   anew->loan = queue->loan.ForNewProgress();
   return std::exchange(queue, std::move(anew));
+}
+
+void Consumers::BeginAgain(Subscription& own, absl::FunctionRef<void(SubscribedQueue&)> begin) {
+  for (std::unique_ptr<SubscribedQueue>& queue : own.queues_.all_) {
+    Renew(queue, queue->own_start_);
+    begin(*queue);
+    on_restored_(*queue);
+  }
 }
 
 void Consumers::Reorder(Subscription& subscription) {
@@ -497,6 +500,16 @@ void Consumers::ForEachOfTopicInSlices(uint32_t topic_id, absl::AnyInvocable<voi
     return true;
   };
   Slices::Run(context_, life_.watch(), common::Work::kGroups, std::move(slice));
+}
+
+void Consumers::ForEachOfInstance(const std::string& group, uint64_t instance, absl::FunctionRef<void(Subscription&)> visit) {
+  const auto of_group = groups_.find(group);
+  if (of_group == groups_.end()) return;
+  const OfGroup& all = of_group->second;
+  for (auto it = all.lower_bound({instance, 0}); it != all.end() && it->first.first == instance; ++it) {
+    common::CountVisits(1);
+    if (Current(*it->second) != nullptr) visit(*it->second);
+  }
 }
 
 std::vector<uint64_t> Consumers::IdsOfGroup(std::string_view group) const {

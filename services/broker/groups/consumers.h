@@ -23,6 +23,8 @@
 
 namespace fulmar::broker {
 
+class BroadcastStarts;
+
 // Every group's progress in every topic of this shard: what the claim returned, and what came since. Leader only.
 //
 // Whatever it gives out is up to date. A change to a topic, or its deletion, reaches the subscriptions in slices, but one that is looked up gets it first. Only ForEachWithWaiting() and predicates see it before.
@@ -31,11 +33,8 @@ namespace fulmar::broker {
 class Consumers {
  public:
   // `on_restored`: what an earlier leader left has its place now; its times are to be watched.
-  Consumers(ShardContext& context, const ClientTable& clients, absl::AnyInvocable<void(SubscribedQueue&)> on_restored)
-      : context_(context),
-        clients_(clients),
-        on_restored_(std::move(on_restored)),
-        instances_({.max_per_group = context.options.max_broadcast_clients, .kept_ms = absl::ToInt64Milliseconds(context.options.broadcast_retention)}) {}
+  Consumers(ShardContext& context, const ClientTable& clients, absl::AnyInvocable<void(SubscribedQueue&)> on_restored);
+  ~Consumers();
 
   // `added` is told of each new subscription, before it has its queues.
   void OnAdded(absl::AnyInvocable<void(Subscription&)> added) { on_added_ = std::move(added); }
@@ -124,9 +123,11 @@ class Consumers {
   // Looks which instances of broadcast groups are here, and removes those whose time is over. `save` is called where what is kept of one says
   // too little about how lately it was here.
   Ended SweepInstances(absl::FunctionRef<void(SubscribedQueue&)> save);
-  // Ends the doubts about where new clients of broadcast groups begin, as far as their predecessors have shown by now whether they live.
-  // `moved`: its progress must be written anew. `decided`: it can get messages.
-  void DecideStarts(absl::FunctionRef<void(SubscribedQueue&)> moved, absl::FunctionRef<void(Subscription&)> decided);
+  BroadcastStarts& broadcast_starts() { return *broadcast_starts_; }
+  // Gives a client of a broadcast group new progress in each queue, at its own start. `begin` may then Restore() another one.
+  void BeginAgain(Subscription& own, absl::FunctionRef<void(SubscribedQueue&)> begin);
+  void Restore(SubscribedQueue& queue, const index::QueueProgress& progress);
+  void ForEachOfInstance(const std::string& group, uint64_t instance, absl::FunctionRef<void(Subscription&)> visit);
   BroadcastInstances& instances() { return instances_; }
   void Clear();
 
@@ -227,25 +228,9 @@ class Consumers {
   void ExpectMembers(Subscription& subscription) const;
   // The first message that was stored then or later.
   int64_t FirstSince(absl::Time time, const Queue& queue) const;
-  void Restore(SubscribedQueue& queue, const index::QueueProgress& progress);
   BroadcastInstances::Instance* RestoreInstance(const index::QueueProgress& progress);
   // Puts a queue with new progress at `cursor` into the place of `queue`, and returns the old one.
   std::unique_ptr<SubscribedQueue> Renew(std::unique_ptr<SubscribedQueue>& queue, int64_t cursor);
-  // broadcast_starts.cc
-  absl::StatusOr<Subscription*> EnterBroadcast(Group& group, Topic& topic, const ClientRef& client, Subscribes when);
-  // They have subscribed before the group was made again or became a broadcast group, and a busy one will not say so again.
-  void EnterConnectedClients(const std::string& group);
-  // Whether another client of its host was reading an earlier topic of this name. One that is gone counts only once.
-  bool HasHostReadDeletedTopic(const Subscription& own);
-  // The places in its topic of the other clients of its host.
-  std::vector<Subscription*> OtherPlaces(const Subscription& own);
-  void ChoosePredecessors(Subscription& own);
-  // Puts each queue where the predecessors stand, or at its own start.
-  void BeginAgain(Subscription& own);
-  void DropSucceeded(Ended& ended);
-  void ForEachOfInstance(const std::string& group, uint64_t instance, absl::FunctionRef<void(Subscription&)> visit);
-  // A gone client of the same host has unread messages from before the topic's arrival. This one may be its successor.
-  bool MayInheritBacklog(const Group& group, const Topic& topic, std::string_view client_id);
   // ending_places.cc
   using DeletedTopics = absl::btree_map<std::pair<uint32_t, uint64_t>, std::string>;  // names, by topic id and the last Subscription::id before the deletion
   DeletedTopics::const_iterator DeletedTopicOf(const Subscription& subscription) const;
@@ -280,6 +265,7 @@ class Consumers {
   absl::AnyInvocable<void(Subscription&)> on_selects_channels_ = [](Subscription&) {};
   ChannelWrites channel_writes_{context_};
   BroadcastInstances instances_;
+  const std::unique_ptr<BroadcastStarts> broadcast_starts_;
   OrphanedFilters orphaned_filters_{context_};
   common::GrowingMap<std::string, OfGroup> groups_;
   common::GrowingMap<uint64_t, Subscription*> by_id_;
@@ -294,9 +280,7 @@ class Consumers {
   std::map<uint32_t, Adopted> kept_;  // the same of deleted topics that can come back, by id
   absl::AnyInvocable<index::QueueProgress(SubscribedQueue&)> copy_progress_;
   absl::btree_map<uint32_t, std::vector<int64_t>> arrivals_;  // by topic id: an offset for each queue; none: the oldest
-  // Groups that an earlier leader knew: they may have members of which this one has not heard before then.
-  uint64_t earlier_groups_ = 0;  // the highest Group::number
-  int64_t heard_all_ms_ = 0;
+  uint64_t earlier_groups_ = 0;  // the highest Group::number that an earlier leader knew; these groups may have members that have not called yet
   absl::btree_set<std::string> groups_elsewhere_;
   Unread unread_;
   Lifetime life_{context_.env.shard};

@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "services/broker/base/slices.h"
+#include "services/broker/groups/backlog.h"
+#include "services/broker/groups/broadcast_starts.h"
 #include "services/broker/groups/consumers.h"
 
 namespace fulmar::broker {
@@ -162,21 +164,29 @@ Consumers::Ended Consumers::SweepInstances(absl::FunctionRef<void(SubscribedQueu
            clients_.Alive(client_id);
   };
   Ended ended;
-  DropSucceeded(ended);
+  for (const Subscription* const place : broadcast_starts_->FindSucceeded()) {
+    OfGroup& of_group = groups_.find(place->group_key)->second;
+    Drop(std::move(of_group.extract({place->instance_id(), place->topic_id}).mapped()), ended);
+  }
   BroadcastInstances::Gone gone = instances_.TakeGone(now_ms, here);
   for (auto& [group, instance] : gone) {
     const auto of_group = groups_.find(group);
     if (of_group == groups_.end()) continue;
     for (auto it = of_group->second.lower_bound({instance.id, 0});
          it != of_group->second.end() && it->first.first == instance.id;) {
+      const Subscription& place = *it->second;
+      const bool was_in_lag = place.in_use() && place.succession->is_awaited();
+      if (const int64_t lost = was_in_lag ? UnconsumedOf(place) : 0; lost > 0)
+        context_.observer().OnLost(place.topic_name(), group, static_cast<uint64_t>(lost));
       Drop(std::move(it->second), {group, it->first.second, instance.client_id}, ended);
       it = of_group->second.erase(it);
     }
   }
   FreeDropped();
+  broadcast_starts_->NoteLastReaders();
   // By this time, the next leader tells which clients of a host have ended together.
   const int64_t period_ms =
-      absl::ToInt64Milliseconds(std::min(context_.options.broadcast_retention / 24, absl::Minutes(1)));
+      std::min(absl::ToInt64Milliseconds(context_.options.broadcast_retention / 24), times::kSeenIsStoredMs);
   instances_.ForEach([&](const std::string& group, BroadcastInstances::Instance& instance) {
     if (instance.seen_ms - instance.saved_ms < period_ms) return;
     const auto of_group = groups_.find(group);

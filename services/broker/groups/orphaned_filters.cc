@@ -5,7 +5,8 @@ namespace fulmar::broker {
 void OrphanedFilters::Keep(const std::string& group, const std::string& topic, Takers& takers) {
   Kept kept{.since_ms = context_.NowMs(), .filters = {}};
   for (const Takers::Taker& taker : takers.all()) {
-    const bool may_have_member = !taker.members.empty() || taker.elsewhere || taker.inherited_until_ms > kept.since_ms;
+    const bool may_have_member = !taker.members.empty() || taker.elsewhere ||
+                                 taker.inherited_until_ms > kept.since_ms || taker.until_ms == Takers::kUntilRevoked;
     if (may_have_member && taker.IsOfGroup()) kept.filters.emplace_back(taker.filter, taker.max_bytes);
   }
   if (kept.filters.empty()) return;

@@ -73,6 +73,7 @@ class SubscribedQueue {
   void Audit() const;
 
  private:
+  friend class BroadcastStarts;
   friend class Consumers;
 
   int64_t own_start_ = progress.cursor();  // where a client of a broadcast group begins if it has no predecessor

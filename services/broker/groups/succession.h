@@ -9,8 +9,8 @@
 
 namespace fulmar::broker {
 
-// Whose place in a topic a client of a broadcast group has taken, and who has taken its own. Only Consumers changes it,
-// by the rules in broadcast_starts.cc. Clients are named by the ids of their subscriptions.
+// Whose place in a topic a client of a broadcast group has taken, and who has taken its own. Only BroadcastStarts
+// changes it. Clients are named by the ids of their subscriptions.
 //
 // Clients that have ended together form a cohort, which has one place for each of them. A client counts as succeeded
 // when all places of its cohort are taken. A client that is in doubt has taken no place yet, and gets no messages.
@@ -19,9 +19,11 @@ class Succession {
   // Whether a predecessor is silent, and may turn out to live.
   bool is_in_doubt() const { return is_in_doubt_; }
   bool is_succeeded() const { return cohort_ != 0 && places_left_ == 0; }
+  // Whether its client is gone, nobody else reads the topic, and it was among the last who did.
+  bool is_awaited() const { return was_among_last_ && !is_succeeded(); }
 
  private:
-  friend class Consumers;
+  friend class BroadcastStarts;
 
   void Begin(int64_t now_ms) { since_ms_ = now_ms; }
   // The client has asked again, so it was not gone after all.
@@ -49,7 +51,7 @@ class Succession {
 
   int64_t since_ms_ = INT64_MIN;        // when the client began here
   std::vector<uint64_t> predecessors_;  // sorted
-  bool is_in_doubt_ = false;
+  bool is_in_doubt_ = false, was_among_last_ = false;
   uint64_t cohort_ = 0;  // named after its first successor
   size_t places_left_ = 0;
 };

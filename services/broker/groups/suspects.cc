@@ -5,12 +5,6 @@
 #include "services/broker/groups/consumers.h"
 
 namespace fulmar::broker {
-namespace {
-
-// A message that kills does it soon; one that takes long must not keep its consumer from everything else.
-constexpr int64_t kAloneMs = 60'000;
-
-}  // namespace
 
 // Clients often vanish for other reasons: the first time everything is simply delivered again, unless the attempts that
 // are left are needed to tell the messages apart.
@@ -23,14 +17,14 @@ int64_t Suspects::BusyForMs(Consumers& consumers, uint64_t client, int64_t now_m
   if (const int64_t works_ms = WorksForMs(client, now_ms); works_ms > 0) return works_ms;
   const auto since = finishing_.find(client);
   if (since == finishing_.end() || !HasMessages(consumers, client, now_ms)) return 0;
-  return std::max<int64_t>(0, since->second + kAloneMs - now_ms);
+  return std::max<int64_t>(0, since->second + times::kAloneMs - now_ms);
 }
 
 // If one of the client's other messages killed it, the suspect would be blamed again.
 bool Suspects::AskToWork(Consumers& consumers, uint64_t client, int64_t now_ms) {
   if (!HasMessages(consumers, client, now_ms)) return true;
   const auto [since, is_new] = finishing_.try_emplace(client, now_ms);
-  return !is_new && now_ms - since->second >= kAloneMs;
+  return !is_new && now_ms - since->second >= times::kAloneMs;
 }
 
 void Suspects::BeginWork(uint64_t client, Message suspect, int64_t now_ms) {
@@ -53,7 +47,7 @@ int64_t Suspects::WorksForMs(uint64_t client, int64_t now_ms) const {
   const auto [queue, offset] = suspect->second;
   const Flight* const flight = of_.queues().At(queue).progress.Find(offset);
   if (flight == nullptr || flight->client != client || !GroupQueue::CountsAsOut(*flight)) return 0;
-  return std::max<int64_t>(0, flight->since_ms + kAloneMs - now_ms);
+  return std::max<int64_t>(0, flight->since_ms + times::kAloneMs - now_ms);
 }
 
 // Any message of this topic counts, and a suspect of another one.

@@ -40,13 +40,13 @@ Takers::Taker* Takers::FindOrAddGuest(const Filter& filter, uint64_t max_bytes) 
   return &takers_.emplace_back(Taker{.id = ++last_id_, .filter = filter, .max_bytes = max_bytes, .is_guest = true});
 }
 
-bool Takers::HasMember(int64_t now_ms) const {
-  return std::ranges::any_of(takers_, [](const Taker& taker) { return !taker.members.empty(); }) || !refused_.empty() ||
-         now_ms < read_until_ms_;
+bool Takers::HasMember() const {
+  return std::ranges::any_of(takers_, [](const Taker& taker) { return !taker.members.empty(); }) ||
+         !without_filter_.empty();
 }
 
-bool Takers::MustSkipNothing(const Taker& taker, int64_t now_ms) const {
-  return taker.is_guest && !taker.filter.takes_all() && !HasMember(now_ms);
+bool Takers::MustSkipNothing(const Taker& taker) const {
+  return taker.is_guest && !taker.filter.takes_all() && !HasMember();
 }
 
 void Takers::Declare(std::vector<Filter> filters) {
@@ -62,6 +62,7 @@ void Takers::RevokeAll() {
     if (taker.is_guest) continue;
     taker.is_revoked = taker.IsOfGroup() && !IsDeclared(taker.filter);
     taker.until_ms = taker.inherited_until_ms = 0;
+    absl::erase_if(taker.members, [](const Member& member) { return member.has_no_session; });
   }
 }
 
@@ -71,7 +72,7 @@ bool Takers::MaySkip() const {
 
 void Takers::Join(Taker& taker, const Member& member) {
   if (!taker.members.insert(member).second) return;
-  refused_.erase(member);
+  without_filter_.erase(member);
   taker.is_revoked = false;
   if (!std::exchange(taker.here, true)) changed_here_ = true;
   for (Taker& other : takers_) {
@@ -80,22 +81,22 @@ void Takers::Join(Taker& taker, const Member& member) {
 }
 
 void Takers::Leave(const Member& member, int64_t until_ms) {
-  refused_.erase(member);
+  without_filter_.erase(member);
   for (Taker& taker : takers_) {
     if (taker.members.erase(member) > 0) taker.CountUntil(until_ms);
   }
 }
 
 void Takers::LeaveIf(absl::FunctionRef<bool(const Member&)> has_left, int64_t until_ms) {
-  absl::erase_if(refused_, has_left);
+  absl::erase_if(without_filter_, has_left);
   for (Taker& taker : takers_) {
     if (absl::erase_if(taker.members, has_left) > 0) taker.CountUntil(until_ms);
   }
 }
 
-bool Takers::IsKept(const Taker& taker, int64_t now_ms) const {
+bool Takers::IsKept(const Taker& taker) const {
   if (taker.unheard) {
-    return std::ranges::any_of(takers_, [&](const Taker& other) { return MustSkipNothing(other, now_ms); });
+    return std::ranges::any_of(takers_, [&](const Taker& other) { return MustSkipNothing(other); });
   }
   const auto stands_in = [&taker](const Taker& other) {
     return &other != &taker && other.IsOfGroup() && other.filter == taker.filter;
@@ -108,7 +109,7 @@ std::vector<Takers::Taker> Takers::RemoveEnded(int64_t now_ms) {
   for (auto it = takers_.begin(); it != takers_.end();) {
     const bool is_over = it->members.empty() && it->until_ms <= now_ms;
     if (is_over && it->IsOfGroup() && std::exchange(it->here, false)) has_ended_one_ = changed_here_ = true;
-    if ((is_over || !it->here) && !IsKept(*it, now_ms)) {
+    if ((is_over || !it->here) && !IsKept(*it)) {
       ended.push_back(std::move(*it));
       it = takers_.erase(it);
     } else {
@@ -139,10 +140,10 @@ void Takers::KnowOtherShards() {
   for (Taker& taker : takers_) taker.is_stored = taker.of_other_shard && taker.inherited_until_ms == 0;
 }
 
-std::vector<index::MemberWish> Takers::WishesHere() const {
+std::vector<index::MemberWish> Takers::WishesHere(int64_t until_ms) const {
   std::vector<index::MemberWish> wishes;
   for (const Taker& taker : takers_) {
-    if (!taker.IsOfGroup() || !taker.here) continue;
+    if (!taker.IsOfGroup() || !taker.here || taker.until_ms < until_ms) continue;
     wishes.push_back({.sql = taker.filter.kind() == FilterKind::kSql,
                       .expression = taker.filter.ToString(),
                       .max_bytes = taker.max_bytes});
@@ -150,11 +151,10 @@ std::vector<index::MemberWish> Takers::WishesHere() const {
   return wishes;
 }
 
-std::vector<Takers::Taker*> Takers::Others(uint64_t id, const Message& message, int64_t now_ms) {
+std::vector<Takers::Taker*> Takers::Others(uint64_t id, const Message& message) {
   // What waits only for the unheard taker costs no memory, and a guest may pass over a whole backlog.
   const Taker* const own = Find(id);
-  const bool is_alone =
-      own != nullptr && MustSkipNothing(*own, now_ms) && std::ranges::any_of(takers_, &Taker::unheard);
+  const bool is_alone = own != nullptr && MustSkipNothing(*own) && std::ranges::any_of(takers_, &Taker::unheard);
   std::vector<Taker*> others;
   for (Taker& taker : takers_) {
     const bool counts = taker.id != id && !(is_alone && taker.IsOfGroup());

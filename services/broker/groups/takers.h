@@ -41,6 +41,7 @@ class Takers {
     uint64_t client = 0;  // ClientTable's number of a receiver, else ClientHash()
     uint64_t stream = 0;
     bool is_promised = false;  // a receiver that has only named its filter in its settings
+    bool has_no_session = false;
     friend auto operator<=>(const Member&, const Member&) = default;
   };
   using Place = std::pair<int32_t, int64_t>;  // queue, offset
@@ -76,6 +77,8 @@ class Takers {
   };
   // Each costs a look at every message that another one does not take. A member that would make one more is refused.
   static constexpr size_t kMaxTakers = 32;
+  // The time of a filter that a caller without a session has named.
+  static constexpr int64_t kUntilRevoked = INT64_MAX / 4;
 
   // Takers are good until the next one is added or removed. Null: there is none.
   Taker* Find(uint64_t id);
@@ -84,11 +87,9 @@ class Takers {
   // Null: there are too many guests.
   Taker* FindOrAddGuest(const Filter& filter, uint64_t max_bytes);
   // Whether somebody other than a guest reads the topic now.
-  bool HasMember(int64_t now_ms) const;
+  bool HasMember() const;
   // A guest skips nothing while no member is there to object. What it does not take waits for the unheard taker.
-  bool MustSkipNothing(const Taker& taker, int64_t now_ms) const;
-  // A client that is no known member reads by offset.
-  void NoteReader(int64_t until_ms) { read_until_ms_ = std::max(read_until_ms_, until_ms); }
+  bool MustSkipNothing(const Taker& taker) const;
   bool IsDeclared(const Filter& filter) const { return std::ranges::count(declared_, filter) > 0; }
   // Whether some taker has a filter that does not take every message.
   bool MaySkip() const;
@@ -109,11 +110,11 @@ class Takers {
   // The stored subscription says what the members on other shards ask for, so pulls with a known filter need not
   // stop for them.
   void KnowOtherShards();
-  // What the members here ask for.
-  std::vector<index::MemberWish> WishesHere() const;
+  // What the members here ask for, as far as that counts until `until_ms` at least.
+  std::vector<index::MemberWish> WishesHere(int64_t until_ms = INT64_MIN) const;
 
   // The others that may want a message that the taker `id` does not take. Guests are among them.
-  std::vector<Taker*> Others(uint64_t id, const Message& message, int64_t now_ms);
+  std::vector<Taker*> Others(uint64_t id, const Message& message);
   // For a member that reads by offset, and can only stop in front of a message that is for others. `own`: its filter;
   // null if that is one of the known ones, but nobody knows which.
   bool MayHaveToStop(const Filter* own) const;
@@ -139,18 +140,20 @@ class Takers {
 
   // These count whether or not a member has them. Each has at least one taker.
   void Declare(std::vector<Filter> filters);
-  // An operator has set the filters, so all present takers end with their members.
+  // An operator has set the filters, so all present takers end with their members. Callers without a session have to
+  // ask again, because their other calls say nothing about this filter.
   void RevokeAll();
   // The taker goes on counting, although its time is over.
-  bool IsKept(const Taker& taker, int64_t now_ms) const;
+  bool IsKept(const Taker& taker) const;
 
   bool has_earlier_members_ = false;       // those that were there before the subscription have been added
   bool follows_stored_ = false;            // the same for the filters of the stored subscription
   bool has_ended_one_ = false;             // so what is stored for this shard may be outdated
   bool changed_here_ = false;              // WishesHere() has changed since GroupFilters has reported it
   std::optional<absl::Time> filters_set_;  // as the stored subscription last said
-  int64_t read_until_ms_ = INT64_MIN;
-  absl::btree_set<Member> refused_;  // members whose filter was one too many
+  int64_t ran_until_ms_ = -kUntilRevoked;  // the filters' times are true as of then: a member's last call
+  // Members whose filter was one too many, and clients that read by offset and have not named theirs.
+  absl::btree_set<Member> without_filter_;
   std::vector<Filter> declared_;
   std::vector<Taker> takers_;  // in the order of their coming
   uint32_t last_id_ = 0;

@@ -74,7 +74,7 @@ TEST_F(ProducersTest, ASenderIsKnownByTheHashOfItsIdWhileItHasAStream) {
   EXPECT_TRUE(producers.AddSender(ClientHash("a"), "t"));
   EXPECT_THAT(Reachable("t"), ElementsAre("a"));
 
-  clients.Remove({.client_id = "a"});
+  clients.Remove(clients.Find({.client_id = "a"}));
   producers.Remove({a});
   EXPECT_FALSE(producers.AddSender(ClientHash("a"), "t"));
 }
@@ -103,7 +103,7 @@ TEST_F(ProducersTest, TheTopicsOfAClientCountInTheMemoryForClients) {
   for (size_t i = 0; i < 3 * Producers::kMaxTopicsOfClient; ++i) producers.Add(b, absl::StrCat("t", 100 + i), kNamedIt);
   EXPECT_LT(clients.bytes() - before, 2 * one * Producers::kMaxTopicsOfClient);
 
-  clients.Remove({.client_id = "b"});
+  clients.Remove(clients.Find({.client_id = "b"}));
   producers.Remove({b});
   EXPECT_LE(clients.bytes(), before);
 }

@@ -13,12 +13,10 @@ namespace fulmar::broker {
 namespace {
 
 constexpr std::string_view kBehindAll = "~";  // sorts behind the addresses with which the ids of classic clients begin
-constexpr int64_t kNextHeartbeatMs = 40'000;  // clients send one every 30 s
-constexpr int64_t kNextReceiveMs = 35'000;    // long polls take up to 30 s
 
 bool HasReceivers(const Subscription* subscription, int64_t now_ms) {
   if (subscription == nullptr) return false;
-  return !subscription->waiting.empty() || subscription->activity.HasReceivedAfter(now_ms - kNextReceiveMs) ||
+  return !subscription->waiting.empty() || subscription->activity.HasReceivedAfter(now_ms - times::kNextCallMs) ||
          std::any_of(subscription->queues().begin(), subscription->queues().end(),
                      [](const auto& queue) { return queue->progress.out() > 0; });
 }
@@ -35,7 +33,6 @@ void WarnOfTwin(const GroupMember& member) {
 
 void GroupMembers::Start() {
   started_ = context_.env.clock.Now();
-  gathered_ms_ = context_.NowMs() + absl::ToInt64Milliseconds(kGathering);
   earlier_groups_ = context_.state.groups_added();
 }
 
@@ -44,12 +41,12 @@ bool GroupMembers::IsEarlier(std::string_view group) const {
   return known != nullptr && earlier_groups_.has_value() && known->number <= *earlier_groups_;
 }
 
-bool GroupMembers::Gathers(std::string_view group) const { return context_.NowMs() < gathered_ms_ && IsEarlier(group); }
+bool GroupMembers::Gathers(std::string_view group) const { return context_.NowMs() < GatheredMs() && IsEarlier(group); }
 
 bool GroupMembers::MayHave(const Group& group) const { return Has(group.definition.name) || IsNewTo(group); }
 
 bool GroupMembers::IsNewTo(const Group& group) const {
-  return group.definition.created < started_ && context_.NowMs() < gathered_ms_ + kNextHeartbeatMs;
+  return group.definition.created < started_ && context_.NowMs() < GatheredMs() + times::kNextCallMs;
 }
 
 const GroupMember* GroupMembers::Find(std::string_view group, std::string_view client_id) const {
@@ -110,17 +107,17 @@ void GroupMembers::Join(GroupMember member) {
   const std::string name = member.group;
   joined_.emplace(member.connection, name);
   OfGroup& group = groups_[name];
-  Entry& known = group.members[member.client.client_id];
+  const auto [entry, is_new] = group.members.try_emplace(member.client.client_id);
+  if (is_new) memberships_.insert(entry->first);
+  Entry& known = entry->second;
   // A client that has connected anew says nothing more on its old connection. But it may use two ways at once.
   if (member.connection < known.member.connection && member.is_passed_on == known.member.is_passed_on) {
     WarnOfTwin(member);
     known.twin = std::move(member);
-    known.twin_heard_ms = context_.NowMs();
     return;
   }
-  const bool changed = known.heard_ms == 0 || known.member.topics != member.topics;
+  const bool changed = is_new || known.member.topics != member.topics;
   known.member = std::move(member);
-  known.heard_ms = std::max<int64_t>(context_.NowMs(), 1);
   if (!changed) return;
   known.has_topics_since = context_.env.clock.Now();
   group.others = FindOthers(name)[name];
@@ -144,6 +141,7 @@ std::vector<GroupMember> GroupMembers::Leave(uint64_t connection, std::string_vi
         ++entry;
         continue;
       }
+      memberships_.erase(memberships_.find(entry->first));
       left.push_back(std::move(entry->second.member));
       entry = members.erase(entry);
     }
@@ -158,17 +156,15 @@ std::vector<GroupMember> GroupMembers::Sweep() {
   if (groups_.empty()) return silent;
   const int64_t now_ms = context_.NowMs();
   absl::btree_map<std::string, std::vector<std::string>> others = FindOthers();
-  const bool gathered = earlier_groups_.has_value() && now_ms >= gathered_ms_;
+  const bool gathered = earlier_groups_.has_value() && now_ms >= GatheredMs();
   for (auto it = groups_.begin(); it != groups_.end();) {
     auto& [name, group] = *it;
     const size_t gone = absl::erase_if(group.members, [&](const auto& entry) {
-      if (now_ms - entry.second.heard_ms < absl::ToInt64Milliseconds(kSilence)) return false;
+      if (clients_.Find(entry.second.member.client) != 0) return false;
+      memberships_.erase(memberships_.find(entry.first));
       silent.push_back(entry.second.member);
       return true;
     });
-    for (auto& [client_id, entry] : group.members) {
-      if (now_ms - entry.twin_heard_ms > kNextHeartbeatMs) entry.twin.reset();
-    }
     std::vector<std::string> its_others = std::move(others[name]);
     const bool changed = gone > 0 || its_others != group.others;
     group.others = std::move(its_others);

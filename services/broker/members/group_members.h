@@ -25,15 +25,11 @@ namespace fulmar::broker {
 // (MemberQueues). One list serves all topics, so they are in it only while every topic of the members has receivers.
 // They stand behind all others, because the first ones get the queue of a topic that has only one.
 //
-// A member leaves when it says so, when its connection ends, or
-// when it is silent for kSilence. The others are told at once. A new leader knows nobody at first. For kGathering it
-// gives no list of a group that is older than its term, so that nobody takes the queues of those who are about to
-// announce themselves again.
+// A member leaves when it says so, when its connection ends, or when ClientTable has lost its client. The others are
+// told at once. A new leader knows nobody at first. For times::kReturnsMs it gives no list of a group that is older
+// than its term, so that nobody takes the queues of those who are about to announce themselves again.
 class GroupMembers {
  public:
-  static constexpr absl::Duration kSilence = absl::Seconds(120);
-  static constexpr absl::Duration kGathering = absl::Seconds(5);
-
   GroupMembers(ShardContext& context, Consumers& consumers, const ClientTable& clients)
       : context_(context), consumers_(consumers), clients_(clients) {}
 
@@ -44,7 +40,7 @@ class GroupMembers {
   void Join(GroupMember member);
   // As GroupCalls::Leave(). Returns who left which group.
   std::vector<GroupMember> Leave(uint64_t connection, std::string_view group);
-  // Each second: who is silent, and which gRPC clients came or went. Returns the members that were silent for too long.
+  // Each second: who has vanished, and which gRPC clients came or went. Returns the members that have vanished.
   std::vector<GroupMember> Sweep();
   // Everyone looks again who gets which queue: something is free that was not.
   void Tell(std::string_view group);
@@ -68,6 +64,7 @@ class GroupMembers {
   absl::Time MemberSince(std::string_view group, std::string_view client_id) const;
   // This leader is too new to give a list of the group.
   bool Gathers(std::string_view group) const;
+  bool IsInAnyGroup(std::string_view client_id) const { return memberships_.contains(client_id); }
   // Null: it is no member.
   const GroupMember* Find(std::string_view group, std::string_view client_id) const;
   // The clients of both kinds, for people. A second process with one id has kDuplicateIdMark.
@@ -75,12 +72,12 @@ class GroupMembers {
 
  private:
   bool IsEarlier(std::string_view group) const;
+  // The lists are complete from then on.
+  int64_t GatheredMs() const { return clients_.expects_since_ms() + times::kReturnsMs; }
   struct Entry {
     GroupMember member;
-    int64_t heard_ms = 0;
     absl::Time has_topics_since;
-    std::optional<GroupMember> twin;  // an older connection with the same id that still sends heartbeats
-    int64_t twin_heard_ms = 0;
+    std::optional<GroupMember> twin;  // an older connection with the same id that has sent a later heartbeat
   };
   struct OfGroup {
     absl::btree_map<std::string, Entry> members;  // by client id
@@ -98,10 +95,10 @@ class GroupMembers {
   TellPlaces tell_places_ = [](uint64_t, const NewPlaces&) {};
   absl::Time started_;
   Groups groups_;
+  absl::btree_multiset<std::string> memberships_;  // each client's id, once for each of its groups
   absl::btree_set<std::pair<uint64_t, std::string>>
       joined_;                              // each connection with the groups that it has joined, until it leaves them
-  int64_t gathered_ms_ = 0;                 // the lists are complete from then on
-  std::optional<uint64_t> earlier_groups_;  // until then: the highest Group::number that an earlier leader knew
+  std::optional<uint64_t> earlier_groups_;  // while it gathers: the highest Group::number that an earlier leader knew
 };
 
 }  // namespace fulmar::broker

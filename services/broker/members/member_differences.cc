@@ -15,12 +15,14 @@ namespace {
 constexpr const char* kRestored = "the shard was restored, and skips nothing until all clients of the group have asked";
 
 // Of a filter that has no member here.
-const char* WhyItCounts(const Takers::Taker& taker, bool is_declared) {
+std::string WhyItCounts(const Takers::Taker& taker, bool is_declared) {
   if (is_declared) return "it was declared, and counts until `fulmarctl subscription update` replaces it";
+  if (taker.until_ms == Takers::kUntilRevoked)
+    return "a caller over HTTP has named it, so it counts until `fulmarctl subscription update` ends it";
   if (!taker.here) return "another shard has its member, or still waits for one that has left";
   if (taker.inherited_until_ms > 0) return "its member has left, or has not asked this shard's leader yet";
-  return "its member has left this shard; its messages wait two minutes for another one, or until "
-         "`fulmarctl subscription update` ends it";
+  return absl::StrCat("its member has left this shard; its messages wait until the others have run for ",
+                      times::kFilterMemoryMs / 1000, " s, or until `fulmarctl subscription update` ends it");
 }
 
 // The ids of clients, by what they ask for.
@@ -96,8 +98,8 @@ Differences DifferencesOf(const Group& group, Consumers& consumers, const GroupM
     for (const Takers::Taker& taker : subscription.takers.all()) {
       const std::string text = absl::StrCat("'", taker.filter.ToString(), "'");
       for (const Takers::Member& member : taker.members) {
-        const bool has_left =
-            member.kind != Takers::Member::Kind::kClassic && clients.HasHungUp(NumberOf(member, clients));
+        const bool has_left = member.kind != Takers::Member::Kind::kClassic &&
+                              clients.PresenceOf(NumberOf(member, clients)) == Presence::kHungUp;
         if (!has_left) filters[text].insert(id_of(member));
       }
     }

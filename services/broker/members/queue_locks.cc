@@ -1,4 +1,5 @@
 #include "services/broker/members/queue_locks.h"
+#include "services/broker/api/client_times.h"
 
 #include <algorithm>
 #include <iterator>
@@ -10,7 +11,7 @@ bool QueueLocks::Lock(std::string_view group, index::QueueId queue, std::string_
   Lease& lease = locks[queue];
   if (lease.client != client && lease.until_ms > now_ms) return false;
   lease.client = client;
-  lease.until_ms = now_ms + absl::ToInt64Milliseconds(kLease);
+  lease.until_ms = now_ms + times::kLockMs;
   return true;
 }
 

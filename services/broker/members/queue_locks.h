@@ -6,7 +6,6 @@
 #include <string_view>
 
 #include "absl/container/btree_map.h"
-#include "absl/time/time.h"
 #include "services/index/rows/keys.h"
 
 namespace fulmar::broker {
@@ -17,9 +16,7 @@ namespace fulmar::broker {
 // are. Times are milliseconds of the steady clock.
 class QueueLocks {
  public:
-  static constexpr absl::Duration kLease = absl::Seconds(60);
-
-  // True: the queue belongs to `client` for kLease from now on. False: another one has it.
+  // True: the queue belongs to `client` for times::kLockMs from now on. False: another one has it.
   bool Lock(std::string_view group, index::QueueId queue, std::string_view client, int64_t now_ms);
   // Ignored when somebody else has the lock.
   void Unlock(std::string_view group, index::QueueId queue, std::string_view client);

@@ -45,7 +45,7 @@ absl::StatusOr<BroadcastInstances::Instance*> BroadcastInstances::Enter(const st
 }
 
 BroadcastInstances::Instance* BroadcastInstances::Restore(const std::string& group, std::string_view client_id, int64_t seen_ms, int64_t now_ms) {
-  const int64_t earliest_ms = now_ms - std::max<int64_t>(0, limits_.kept_ms - kRestoredMs);
+  const int64_t earliest_ms = now_ms - std::max<int64_t>(0, limits_.kept_ms - times::kRestartMs);
   std::unique_ptr<Instance>& instance = groups_[group][IdOf(client_id)];
   if (instance == nullptr) instance = std::make_unique<Instance>(Instance{.id = IdOf(client_id), .client_id = std::string(client_id), .seen_ms = INT64_MIN});
   instance->seen_ms = std::max(instance->seen_ms, std::clamp(seen_ms, earliest_ms, now_ms));

@@ -12,6 +12,7 @@
 #include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
+#include "services/broker/api/client_times.h"
 
 namespace fulmar::broker {
 
@@ -19,7 +20,7 @@ namespace fulmar::broker {
 //
 // Official clients make themselves a new id at each start: "host@process@...". Taken literally, a restart would miss what was sent
 // meanwhile, and nobody would ever come back to the progress that is kept. So a new id succeeds an instance of its host that is gone: it
-// goes on where that one stood, topic by topic (groups/broadcast_starts.cc).
+// goes on where that one stood, topic by topic (BroadcastStarts).
 //
 //   here ──(client is gone)──► gone ──(kept for so long, or succeeded some minutes ago)──► forgotten
 //     ▲                          │
@@ -41,7 +42,7 @@ class BroadcastInstances {
   };
   struct Limits {
     int64_t max_per_group = 1000;  // those gone make room, the longest gone first
-    int64_t kept_ms = 86'400'000;  // a gone one's progress
+    int64_t kept_ms = times::kKeptMs;  // a gone one's progress
   };
   explicit BroadcastInstances(Limits limits) : limits_(limits) {}
 
@@ -53,7 +54,7 @@ class BroadcastInstances {
   // The client is here.
   // Errors: TooManyRequests (the group has as many instances as it may), BadRequest (the id is too long).
   absl::StatusOr<Instance*> Enter(const std::string& group, std::string_view client_id, int64_t now_ms);
-  // One that an earlier leader knew; of what several records say the latest counts. It has kRestoredMs at least to come back.
+  // One that an earlier leader knew; of what several records say the latest counts. It has times::kRestartMs at least to come back.
   Instance* Restore(const std::string& group, std::string_view client_id, int64_t seen_ms, int64_t now_ms);
   Instance* Find(std::string_view group, uint64_t id);
 
@@ -66,8 +67,8 @@ class BroadcastInstances {
   void ForEachOf(std::string_view group, absl::FunctionRef<void(Instance&)> visit);
   void ForEach(absl::FunctionRef<void(const std::string& group, Instance&)> visit);
 
-  static constexpr int64_t kRestoredMs = 10 * 60'000;   // longer than any client is silent while a server starts again
-  static constexpr int64_t kSucceededMs = 12 * 60'000;  // time for it to show that it was not gone after all, or for its true successor to come and be sure
+  // Time for it to show that it was not gone after all, or for its true successor to come and be sure.
+  static constexpr int64_t kSucceededMs = times::kRestartMs + 2 * times::kSeenIsStoredMs;
 
  private:
   using OfGroup = absl::btree_map<uint64_t, std::unique_ptr<Instance>>;

@@ -77,8 +77,8 @@ TEST_F(BroadcastInstancesTest, TheLongestGoneMakeRoomForNewOnesAndTheLivingDoNot
 
 TEST_F(BroadcastInstancesTest, ARestoredOneHasTimeToComeBackWhateverWasWrittenOfIt) {
   instances.Restore("g", "a@1", -100 * kDay, 0);
-  EXPECT_THAT(TakeGone(BroadcastInstances::kRestoredMs - 1), IsEmpty());
-  EXPECT_THAT(TakeGone(BroadcastInstances::kRestoredMs), testing::ElementsAre("a@1"));
+  EXPECT_THAT(TakeGone(times::kRestartMs - 1), IsEmpty());
+  EXPECT_THAT(TakeGone(times::kRestartMs), testing::ElementsAre("a@1"));
 }
 
 TEST_F(BroadcastInstancesTest, AnEndlessClientIdIsRefused) {

@@ -1,14 +1,9 @@
 #include "services/broker/queue/channel_members.h"
+#include "services/broker/api/client_times.h"
 
 #include <iterator>
 
 namespace fulmar::broker {
-namespace {
-
-// Longer than a call of an official client may take, and shorter than the 30 s between two of its complete lists.
-constexpr int64_t kListsCrossWithinMs = 10'000;
-
-}  // namespace
 
 const ChannelMembers::Member& ChannelMembers::Of(uint64_t client) const {
   static const Member& nobody = *new Member;
@@ -60,25 +55,25 @@ std::vector<uint64_t> ChannelMembers::ReservedFor(uint64_t client) const {
   return {member.reserved.begin(), member.reserved.end()};
 }
 
-std::vector<uint64_t> ChannelMembers::Sweep(int64_t now_ms, int64_t reserves_ms,
-                                            absl::FunctionRef<bool(uint64_t client)> is_here) {
-  std::vector<uint64_t> gone;
+std::vector<ChannelMembers::Absent> ChannelMembers::Sweep(int64_t now_ms,
+                                                          absl::FunctionRef<bool(uint64_t client)> is_absent) {
+  std::vector<Absent> absent;
   for (auto it = members_.begin(); it != members_.end();) {
     auto& [client, member] = *it;
-    std::erase_if(member.changes, [now_ms](const auto& change) { return now_ms - change.first > kListsCrossWithinMs; });
+    std::erase_if(member.changes,
+                  [now_ms](const auto& change) { return now_ms - change.first > times::kLongestCallMs; });
     member.changes.shrink_to_fit();
     const bool has_rows = !member.channels.empty() || !member.reserved.empty();
-    if (is_here(client)) {
-      member.awaited_until_ms = INT64_MIN;
-      member.absent_since_ms.reset();
-    } else if (now_ms >= member.awaited_until_ms && has_rows) {
+    if (has_rows && is_absent(client)) {
       member.changes.clear();  // The list with which it returns has crossed nothing.
-      if (!member.absent_since_ms) member.absent_since_ms = now_ms;
-      if (!member.channels.empty() || now_ms - *member.absent_since_ms >= reserves_ms) gone.push_back(client);
+      member.absent_since_ms = member.absent_since_ms.value_or(now_ms);
+      absent.push_back({client, *member.absent_since_ms});
+    } else {
+      member.absent_since_ms.reset();
     }
     it = !has_rows && member.changes.empty() ? members_.erase(it) : std::next(it);
   }
-  return gone;
+  return absent;
 }
 
 std::optional<uint64_t> ChannelMembers::FirstSubscriberOf(uint64_t channel) const {

@@ -42,10 +42,12 @@ class ChannelMembers {
   std::vector<uint64_t> ReservedFor(uint64_t client) const;
   size_t reservations() const { return reservations_.size(); }
 
-  // A subscriber of an earlier leader has this long to call.
-  void Await(uint64_t client, int64_t until_ms) { members_[client].awaited_until_ms = until_ms; }
-  // Forgets old changes. Returns the absent clients that still subscribe, or whose reservations have run out.
-  std::vector<uint64_t> Sweep(int64_t now_ms, int64_t reserves_ms, absl::FunctionRef<bool(uint64_t client)> is_here);
+  // Forgets old changes, and notes who is absent. Returns these clients.
+  struct Absent {
+    uint64_t client = 0;
+    int64_t since_ms = 0;  // when that was noted
+  };
+  std::vector<Absent> Sweep(int64_t now_ms, absl::FunctionRef<bool(uint64_t client)> is_absent);
 
   bool Has(uint64_t client, uint64_t channel) const { return subscribers_.contains({channel, client}); }
   std::optional<uint64_t> FirstSubscriberOf(uint64_t channel) const;
@@ -71,7 +73,6 @@ class ChannelMembers {
     absl::btree_set<uint64_t> channels, offers, reserved;
     uint64_t last_offer = 0;
     std::vector<std::pair<int64_t, uint64_t>> changes;  // time and channel
-    int64_t awaited_until_ms = INT64_MIN;
     std::optional<int64_t> absent_since_ms;
   };
   // Returns an empty one for a client without subscriptions.

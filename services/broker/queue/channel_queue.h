@@ -80,6 +80,8 @@ class ChannelQueue final : public OrderedQueue {
   // ---- looking
   // Empty if no channel with this hash is in memory.
   std::string_view NameOf(uint64_t hash) const;
+  // Whether a channel that is wanted has nothing left to finish.
+  bool IsIdle(uint64_t hash) const { return FindChannel(hash)->counted_to == kNone && !lines_.contains(hash); }
   // The next higher hash that is wanted.
   std::optional<uint64_t> WantedAfter(uint64_t hash) const;
   // These two also know closed channels, whose messages Done() takes for done.

@@ -411,6 +411,24 @@ TEST_F(ShardBroadcastTest, DescribeShowsEachClientAndTheLagIsThatOfTheLastOneHer
   EXPECT_EQ((*lags)->front().lag, 3);
 }
 
+TEST_F(ShardBroadcastTest, TheLastClientsStayInTheLagAndTheirEndIsALoss) {
+  world.options.log.tick_interval = absl::Minutes(10);
+  world.options.broadcast_retention = absl::Hours(1);
+  world.Start();
+  for (const char* client : {"early@1", "last@1"}) ASSERT_TRUE(Connect(client).ok());
+  Disconnect("early@1");
+  Send({"1"});
+  Pass(absl::Minutes(5), {"last@1"});
+  EXPECT_THAT(Drain("last@1"), SizeIs(1));
+  Disconnect("last@1");
+  Pass(absl::Minutes(5), {});
+  Send({"2", "3"});
+
+  EXPECT_EQ(world.Ask<std::vector<GroupLag>>([&](auto done) { world.shard->CollectLag(done); }).value().at(0).lag, 2);
+  Pass(absl::Hours(1), {});
+  EXPECT_EQ(world.counts.lost, 2U);
+}
+
 // Its stream stays open, and goes on asking in its name.
 TEST_F(ShardBroadcastTest, AClientWhoseMachineHasDiedIsSucceededInOrderAlthoughItSeemsConnected) {
   world.Start();

@@ -101,22 +101,67 @@ TEST_F(ChannelsTest, ALostAnswerComesAgainFromTheNextLeader) {
   EXPECT_EQ(Get("x", receive).at(0).attempt, 1);
 }
 
-TEST_F(ChannelsTest, SubscriptionsEndWithTheirClient) {
+TEST_F(ChannelsTest, SubscriptionsEndWithAGoodbyeAndIdleOnesADayAfterTheirClientHasVanished) {
   Begin();
   for (const char* client : {"x", "y", "z"}) Ok(Add(client, {client}));
   shard->ClientTerminated({.client_id = "x"}, "g");
   alive = {"z"};
   Pass(absl::Seconds(1));
   EXPECT_EQ(Rows("zs"), 2U);
-  Pass(absl::Seconds(30));
+  Pass(absl::Hours(23));
+  EXPECT_EQ(Rows("zs"), 2U);
+  Pass(absl::Hours(2));
   EXPECT_EQ(Rows("zs"), 1U);
 
   alive = {};
   Crash();
-  Pass(absl::Seconds(170));
+  Pass(absl::Hours(23));
   EXPECT_EQ(Rows("zs"), 1U);
-  Pass(absl::Seconds(20));
+  Pass(absl::Hours(2));
   EXPECT_EQ(Rows("zs"), 0U);
+}
+
+TEST_F(ChannelsTest, AVanishedSubscriberHasItsChannelsAgainWithItsFirstCall) {
+  Begin();
+  Ok(Add("x", {"a"}));
+  alive = {};
+  Pass(absl::Minutes(10));
+  Say({"a-1"});
+  Crash();
+  Pass(absl::Minutes(10));
+
+  EXPECT_EQ(Balance().waiting, 1);
+  EXPECT_THAT(Read("x"), ElementsAre("a-1"));
+}
+
+TEST_F(ChannelsTest, TheRemovalOfWhatAVanishedSubscriberWantedIsALoss) {
+  options.retention_time = absl::Minutes(5);
+  Begin();
+  Ok(Add("x", {"a"}));
+  alive = {};
+  Pass(absl::Minutes(1));
+  Say({"a-1", "a-2", "nobody-1"});
+  FillLog();
+
+  Pass(absl::Minutes(10));
+
+  EXPECT_EQ(Balance().ended[Outcome::kRemoved], 2);
+  EXPECT_EQ(counts.lost, 2U);
+}
+
+TEST_F(ChannelsTest, AnotherSubscriberReplacesOneThatHasVanishedBeforeOrAfterItCame) {
+  Begin();
+  Ok(Add("x", {"before", "after", "alone"}));
+  Ok(Add("y", {"before"}));
+  alive = {"y"};
+  Pass(absl::Seconds(30));
+  Ok(Add("y", {"after"}));
+  Ok(Sync("y", Action::kRemoveAll, {}));
+
+  Say({"before-1", "after-1", "alone-1"});
+
+  EXPECT_EQ(Balance().waiting, 1);
+  EXPECT_EQ(Rows("zs"), 1U);
 }
 
 TEST_F(ChannelsTest, ACompleteListDoesNotUndoAChangeThatItMayHaveCrossed) {
@@ -381,19 +426,18 @@ TEST_F(ChannelsTest, WhateverOutagesComeBetweenAChannelGoesOnlyToTheClientThatAd
   }
 }
 
-TEST_F(ChannelsTest, AnAbsentOwnersChannelIsNoLagAndIsReservedForADay) {
+TEST_F(ChannelsTest, AnAbsentOwnerKeepsAChannelWithMessagesAndAnIdleOneForADay) {
   group().channels = ChannelMode::kExclusive;
   Begin();
   Ok(Add("x", {"a"}));
   Ok(Add("y", {"b"}));
-  Say({"a-1", "b-1"});
+  Say({"a-1"});
   alive = {};
-  Pass(absl::Hours(23));
-  EXPECT_EQ(Balance().waiting, 0);
+  Pass(absl::Hours(25));
+  EXPECT_EQ(Balance().waiting, 1);
 
   Ok(Sync("x", Action::kReplace, {"a"}));
   EXPECT_THAT(Read("x"), ElementsAre("a-1"));
-  Pass(absl::Hours(2));
   Ok(Sync("y", Action::kReplace, {"b"}));
   EXPECT_THAT(told, ElementsAre("y lost b"));
   shard->ClientTerminated({.client_id = "x"}, "g");

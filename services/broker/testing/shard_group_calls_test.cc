@@ -165,7 +165,7 @@ TEST_F(GroupCallsTest, ANewLeaderGivesAListWhenItsClientsHadTimeToReturn) {
   Join("a", 1);
   const auto early = Members();
   Join("b", 2);
-  world_.scheduler.RunFor(GroupMembers::kGathering + absl::Seconds(2));
+  world_.scheduler.RunFor(absl::Milliseconds(times::kReturnsMs) + absl::Seconds(2));
 
   EXPECT_EQ(V2CodeOf(early.status()), 50002) << early.status();
   EXPECT_EQ(Members().value(), (Strings{"a", "b"}));
@@ -395,7 +395,7 @@ TEST_F(GroupCallsTest, ANewLeaderGivesMembersTimeToReturnToTheirQueues) {
   Join("a", 1);
 
   EXPECT_EQ(world_.Drain("t", "g"), Strings{});
-  world_.scheduler.RunFor(GroupMembers::kGathering);
+  world_.scheduler.RunFor(absl::Milliseconds(times::kReturnsMs));
   EXPECT_EQ(world_.Drain("t", "g"), (Strings{"1"}));
 }
 
@@ -442,7 +442,7 @@ TEST_F(GroupCallsTest, AMemberThatWasSentOnDoesNotPullItsGroupBack) {
   std::optional<absl::StatusOr<bool>> reset;
   world_.shard->ResetGroupOffset("g", "t", {.offset = 0}, Answers(reset));
   ASSERT_TRUE(world_.Await(reset).ok());
-  world_.scheduler.RunFor(MemberQueues::kSilence + absl::Seconds(2));
+  world_.scheduler.RunFor(absl::Milliseconds(times::kLoanMs) + absl::Seconds(2));
   ASSERT_EQ(world_.Drain("t", "g"), (Strings{"1", "2", "3"}));
   ASSERT_EQ(Pull("a", 0)->next_offset, 3);
 
@@ -458,7 +458,7 @@ TEST_F(GroupCallsTest, ReceiversGetTheQueueWhenItsMemberIsSilent) {
   ASSERT_EQ(Take("a").value(), 0);
   ASSERT_EQ(Bodies(Pull("a", 0)).size(), 2U);
 
-  world_.scheduler.RunFor(MemberQueues::kSilence - absl::Seconds(2));
+  world_.scheduler.RunFor(absl::Milliseconds(times::kLoanMs) - absl::Seconds(2));
   EXPECT_EQ(world_.Drain("t", "g"), Strings{});
   world_.scheduler.RunFor(absl::Seconds(4));
   EXPECT_EQ(world_.Drain("t", "g"), (Strings{"1", "2"}));

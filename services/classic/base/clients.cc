@@ -16,6 +16,12 @@ std::optional<Contact> Clients::FindProducer(std::string_view client_id, std::st
   return std::nullopt;
 }
 
+std::optional<Contact> Clients::Find(const Session* session) const {
+  const absl::MutexLock lock(&mutex_);
+  const auto place = places_.find(session);
+  return place == places_.end() ? std::nullopt : std::optional(place->second->second);
+}
+
 void Clients::ForEach(absl::FunctionRef<void(const Contact&)> use) const {
   std::vector<Contact> all;
   {

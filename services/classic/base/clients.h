@@ -21,6 +21,8 @@ class Clients final : public ConsumerWatcher {
  public:
   // One connection of the client that names this producer group, or any group if it is empty.
   std::optional<Contact> FindProducer(std::string_view client_id, std::string_view producer_group) const;
+  // Nothing: the connection has sent no heartbeat, or has ended.
+  std::optional<Contact> Find(const Session* session) const;
   // `use` runs without the lock.
   void ForEach(absl::FunctionRef<void(const Contact&)> use) const;
 

@@ -135,8 +135,8 @@ const ConsumerGroup* FindGroup(const ClientFacts& client, std::string_view group
 }
 
 // A notice goes from the shard's thread straight to the member's loop, so that no later answer overtakes it.
-ConsumeMembers::ConsumeMembers(broker::Shard& shard, std::string shard_name)
-    : shard_(shard), shard_name_(std::move(shard_name)) {
+ConsumeMembers::ConsumeMembers(broker::Shard& shard, std::string shard_name, Clients& contacts)
+    : shard_(shard), shard_name_(std::move(shard_name)), contacts_(contacts) {
   const auto tell = [this, alive = std::weak_ptr<bool>(alive_)](uint64_t connection, const auto& news) {
     if (!alive.expired()) this->Tell(connection, news);
   };
@@ -147,7 +147,7 @@ ConsumeMembers::ConsumeMembers(broker::Shard& shard, std::string shard_name)
 ConsumeMembers::~ConsumeMembers() = default;
 
 bool ConsumeMembers::Client::HasConnectionTo(const Host& address) const {
-  return std::ranges::any_of(connections, [&](const auto& each) { return each.second.local() == address; });
+  return std::ranges::any_of(connections, [&](const auto& each) { return each.second == address; });
 }
 
 void ConsumeMembers::Client::Forget(const Session& session) {
@@ -169,7 +169,7 @@ ConsumeMembers::Client& ConsumeMembers::Attach(Session& session) {
   }
   Client& client = clients_.at(numbers_.at(&session));
   client.Forget(session);
-  client.connections.emplace_back(&session, Contact(session));
+  client.connections.emplace_back(&session, session.local());
   return client;
 }
 
@@ -196,16 +196,6 @@ void ConsumeMembers::OnHeartbeat(Session& session) {
     shard_.Join(MemberOf(session, group, client.number));
   }
   for (const std::string& group : left) shard_.Leave(client.number, group, /*said_so=*/true);
-}
-
-// The old contact would keep the old heartbeat in memory.
-void ConsumeMembers::OnUnregister(Session& session) {
-  const absl::MutexLock lock(&mutex_);
-  const auto known = numbers_.find(&session);
-  if (known == numbers_.end()) return;
-  for (auto& [its_session, contact] : clients_.at(known->second).connections) {
-    if (its_session == &session) contact = Contact(session);
-  }
 }
 
 void ConsumeMembers::OnLeave(Session& session, const std::string& group) {
@@ -237,7 +227,7 @@ std::optional<Contact> ConsumeMembers::ContactOf(uint64_t connection) const {
   const absl::MutexLock lock(&mutex_);
   const auto found = clients_.find(connection);
   if (found == clients_.end()) return std::nullopt;
-  return found->second.connections.back().second;
+  return contacts_.Find(found->second.connections.back().first);
 }
 
 void ConsumeMembers::Tell(uint64_t connection, const broker::NewPlaces& places) {

@@ -16,7 +16,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/synchronization/mutex.h"
 #include "services/classic/base/calls.h"
-#include "services/classic/base/contact.h"
+#include "services/classic/base/clients.h"
 
 namespace fulmar::classic {
 
@@ -26,14 +26,18 @@ namespace fulmar::classic {
 // move to another address. It keeps its earlier connections and comes back to them. The shard knows all these
 // connections by one number. Two connections to the same address are still two clients.
 //
-// Borrows: the shard. Threads: any; the destructor while no task of the shard runs.
+// Borrows: the shard and the contacts. Threads: any; the destructor while no task of the shard runs.
 class ConsumeMembers final : public ConsumerWatcher {
  public:
-  ConsumeMembers(broker::Shard& shard, std::string shard_name);
+  ConsumeMembers(broker::Shard& shard, std::string shard_name, Clients& contacts);
   ~ConsumeMembers() override;
+  // The contacts hear of each heartbeat first, because the shard may tell the client something at once.
+  void Watch(Calls& calls) {
+    calls.AddWatcher(contacts_);
+    calls.AddWatcher(*this);
+  }
 
   void OnHeartbeat(Session& session) override;
-  void OnUnregister(Session& session) override;
   void OnLeave(Session& session, const std::string& group) override;
   void OnEnd(Session& session) override;
 
@@ -47,7 +51,8 @@ class ConsumeMembers final : public ConsumerWatcher {
   struct Client {
     uint64_t number = 0;  // by which the shard names its connections
     Name name;
-    std::vector<std::pair<const Session*, Contact>> connections;  // the one with the latest heartbeat is the last
+    // Each with the address that it goes to. The one with the latest heartbeat is the last.
+    std::vector<std::pair<const Session*, Host>> connections;
     absl::btree_set<std::string> groups;
 
     bool HasConnectionTo(const Host& address) const;
@@ -61,6 +66,7 @@ class ConsumeMembers final : public ConsumerWatcher {
 
   broker::Shard& shard_;
   const std::string shard_name_;
+  Clients& contacts_;
   // Changes are posted to the shard under this lock, so that they arrive in their order.
   mutable absl::Mutex mutex_;
   absl::flat_hash_map<uint64_t, Client> clients_ ABSL_GUARDED_BY(mutex_);  // by number

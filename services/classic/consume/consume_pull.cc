@@ -75,7 +75,7 @@ const Subscription* AnnouncedBy(const ConsumerGroup* member, std::string_view to
 
 ConsumePull::ConsumePull(Calls& calls, ConsumeMembers& members)
     : core_(calls.core()), filters_(calls.shared().filters) {
-  calls.AddWatcher(members);
+  members.Watch(calls);
   calls.AddWatcher(*this);
   for (const RequestCode code : {kPullMessage, kLitePullMessage}) {
     calls.Add(code, [this, &members](Call call, Reply reply) {

@@ -43,7 +43,7 @@ class ConsumeTest : public testing::Test {
                         .clock = world_.clock,
                         .random = world_.random,
                         .shard_name = "broker-a"});
-    consume_.emplace(*calls_, members_.emplace(*world_.shard, "broker-a"));
+    consume_.emplace(*calls_, members_.emplace(*world_.shard, "broker-a", contacts_));
   }
 
   std::unique_ptr<Client> Connect(const std::string& id, const std::string& expression = "*", bool is_sql = false) {
@@ -126,6 +126,7 @@ class ConsumeTest : public testing::Test {
   ShardWorld world_{21};
   sim::SimExecutor loop_{world_.scheduler, "loop"};
   NoRoutes routes_;
+  Clients contacts_;
   std::optional<Calls> calls_;
   std::optional<ConsumeMembers> members_;
   std::optional<ConsumeCalls> consume_;
@@ -227,7 +228,8 @@ TEST_F(CallsTest, AReplicaThatDoesNotLeadSendsPullsToTheOneThatDoes) {
                .random = random_,
                .shard_name = "shard-0",
                .replica = 2}};
-  ConsumeMembers members(shard_, "shard-0");
+  Clients contacts;
+  ConsumeMembers members(shard_, "shard-0", contacts);
   ConsumePull pull(calls, members);
   const auto ask = [&] {
     std::optional<Frame> answer;

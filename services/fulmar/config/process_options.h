@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "services/archive/archive_options.h"
+#include "services/broker/api/client_times.h"
 #include "services/classic/wire/delay_levels.h"
 #include "services/common/options/options.h"
 #include "services/mirror/mirror_options.h"
@@ -220,13 +221,13 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
   OPTION(int64_t, quota_client_messages, 0, Between(int64_t{0}, int64_t{1} << 53), kRestart,                                        \
          "Messages per second that one client id can send to this shard, and as many that it can receive from it. 0: no limit.")    \
   OPTION(int64_t, quota_client_bytes, 0, Between(int64_t{0}, int64_t{1} << 53), kRestart, "The same in bytes.")                     \
-  OPTION(absl::Duration, client_silence, absl::Seconds(25), Between(absl::Seconds(1), absl::Hours(1)), kRestart,                    \
+  OPTION(absl::Duration, client_silence, absl::Milliseconds(broker::times::kSilenceMs), Between(absl::Seconds(1), absl::Hours(1)), kRestart,                    \
          "A client without open streams counts as gone when it has made no call for this long.")                                    \
-  OPTION(absl::Duration, client_slow_silence, absl::Seconds(90), Between(absl::Seconds(1), absl::Hours(1)), kRestart,               \
+  OPTION(absl::Duration, client_slow_silence, absl::Milliseconds(broker::times::kSlowSilenceMs), Between(absl::Seconds(1), absl::Hours(1)), kRestart,               \
          "The same for clients that send heartbeats rarely (Rust), and for clients that have open streams but make no calls.")      \
   OPTION(int64_t, client_max_broadcast, 1000, Between(1, 1000000), kRestart,                                                        \
          "Maximum number of clients in a broadcast group. Clients that are gone make room for new ones.")                           \
-  OPTION(absl::Duration, client_broadcast_retention, absl::Hours(24), AtLeast(absl::Minutes(1)), kRestart,                          \
+  OPTION(absl::Duration, client_broadcast_retention, absl::Milliseconds(broker::times::kKeptMs), AtLeast(absl::Minutes(1)), kRestart,                          \
          "How long the progress of a broadcast group's client is kept after the client is gone.")                                   \
   OPTION(absl::Duration, route_lifetime, absl::Seconds(35), Between(absl::ZeroDuration(), absl::Hours(1)), kRestart,                \
          "How long clients may use an old route; they ask for a new one every 30 s. When a topic moves to another shard, the old "  \

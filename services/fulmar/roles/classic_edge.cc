@@ -72,7 +72,6 @@ ClassicEdge::Part::Part(ClassicEdge& edge, common::EventLoop& loop, classic::Cor
       pops(calls, edge.process_.options().broker.receive_min_invisible_duration) {
   const ProcessOptions& options = edge.process_.options();
   calls.CountRefusalsIn(edge.process_.refusals());
-  calls.AddWatcher(edge.clients_);
   classic::AddClientCalls(calls);
   classic::AddSendCalls(calls, edge.clients_,
                         {.max_delay = options.broker.delay_horizon, .levels = options.broker.delay_levels});
@@ -87,7 +86,7 @@ ClassicEdge::ClassicEdge(Process& process, broker::Shard& shard, registry::Route
     : process_(process),
       bounds_(std::make_shared<classic::SharedBounds>(process.server().data_plane(), process.machine().clock,
                                                       &process.access())),
-      members_(shard, process.options().broker.shard),
+      members_(shard, process.options().broker.shard, clients_),
       server_(process.machine().metrics),
       parts_(process.server().loops(), [&](common::EventLoop& loop) {
         return Part(*this, loop, CoreOf(process, loop, shard, routes, replica), pass);

@@ -293,6 +293,7 @@ export const en = {
     queue_changes_hands: "A queue changes hands",
     unreadable: "Unreadable message",
     no_channels: "No channel subscribed",
+    subscriber_vanished: "Subscriber vanished",
     selects_channels: "Reads single channels",
     too_slow: "Too slow",
     behind: "Behind",

@@ -25,7 +25,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   queue_stuck: [
     "客户端 {client} 为 {topic} 在 {shard} 上队列 {queue} 上报的进度已有 {duration}停在位点 {offset}。该队列有 {messages} 条消息尚未上报完成。",
-    "客户端可能本就需要这么久，或在成员变动后需要等待约一分钟才能获得锁。如果它卡住，无论是否跳过这条消息，都必须将其重启。Pull 消费者可能已完成这条消息，而卡在另一条上。如果监听器一直消费失败，请修复它，或跳过这条消息。",
+    "客户端可能本就需要这么久，或在成员变动后需要等待约 {lock_time} 秒才能获得锁。如果它卡住，无论是否跳过这条消息，都必须将其重启。Pull 消费者可能已完成这条消息，而卡在另一条上。如果监听器一直消费失败，请修复它，或跳过这条消息。",
   ],
   stuck_after_skip: [
     "自 {duration}前跳过一条消息以来，客户端 {client} 在 {topic} 在 {shard} 上的队列 {queue} 中没有完成任何消息。该队列有 {messages} 条消息未完成。",
@@ -37,11 +37,11 @@ export const findings: Record<string, [string, string]> = {
   ],
   new_leader: [
     "{topic} 的消息在 {shard} 上等待 {group} 消费。该分片刚刚启动或切换了 Leader，此组的消费者可能尚未察觉。",
-    "请在半分钟后再查看。经典消费者最多需要 35 秒。",
+    "请在半分钟后再查看。经典消费者最多需要 {return_time} 秒。",
   ],
   queue_unread: [
     "已有 {duration}没有成员读取 {topic} 在 {shard} 上的队列 {queue}，其中有 {messages} 条消息在等待。",
-    "经典客户端会把所有队列分给所有成员，因此每个成员必须订阅相同的主题。如果已经相同，请检查它们能否连接该分片，并重启卡住的成员。成员遗留的锁会在一分钟内失效。",
+    "经典客户端会把所有队列分给所有成员，因此每个成员必须订阅相同的主题。如果已经相同，请检查它们能否连接该分片，并重启卡住的成员。成员遗留的锁会在 {lock_time} 秒内失效。",
   ],
   quota: [
     "{topic} 有消息在等待，且此组已达到或接近其配额。",
@@ -53,7 +53,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   stalled: [
     "消费者在线，但没有完成 {topic} 的任何消息。",
-    "请检查消费者是否仍订阅此主题，以及是否卡住。有成员加入或离开后，经典顺序消费者可能只是在等待锁，约需一分钟。",
+    "请检查消费者是否仍订阅此主题，以及是否卡住。有成员加入或离开后，经典顺序消费者可能只是在等待锁，约需 {lock_time} 秒。",
   ],
   not_subscribed: [
     "消费者在线，但都没有订阅 {topic}。",
@@ -69,7 +69,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   waits_for_member: [
     "{topic} 中有消息一直未完成，其中一些可能在等待使用其他过滤条件的成员。",
-    "请完成消费者的更新。不再有成员使用的过滤条件会自动失效。如果成员本应不同，请检查每类成员是否跟得上。",
+    "请完成消费者的更新。`fulmarctl subscription update '{group}' '{topic}' --from-members` 会结束不再有成员使用的过滤条件，并跳过等待它们的消息。HTTP 调用方的过滤条件也包括在内；如需保留，请改用 `--tag` 声明它们。如果成员本应不同，请检查每类成员是否跟得上。",
   ],
   waits_for_predecessor: [
     "在确认同一主机上的前一个客户端是否仍在运行之前，新客户端收不到 {topic} 的消息。",
@@ -77,7 +77,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   waits_for_start: [
     "此消费者组按顺序消费，在位点服务告知起始位置之前收不到 {topic} 的消息。",
-    "请用 `fulmarctl cluster health` 检查位点服务。若其无响应，消费者组会在 30 秒后继续。",
+    "请用 `fulmarctl cluster health` 检查位点服务。若其无响应，消费者组会在 {start_time} 秒后继续。",
   ],
   waits_for_shard: [
     "{topic} 已迁移。为保证顺序，消费者组处理完旧分片上的消息之前，新分片不会投递。",
@@ -93,7 +93,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   suspect: [
     "有消费者在处理 {topic} 的某条消息时消失。下一个处理它的消费者在此期间收不到其他消息。",
-    "请等待，最多两分钟。并检查是否有消息导致消费者崩溃。",
+    "请等待，最多 {suspect_time} 秒。并检查是否有消息导致消费者崩溃。",
   ],
   client_quota: [
     "消费者所属用户或客户端的配额限制了 {topic} 的投递速度。",
@@ -101,15 +101,19 @@ export const findings: Record<string, [string, string]> = {
   ],
   expects_members: [
     "{topic} 中有些消息不符合任何已知的过滤条件，正在等待分片可能还不知道的成员。",
-    "请等待。Leader 切换 25 秒后，或主题增加分片两分钟后，等待会结束。",
+    "请等待。Leader 切换后经过 `broker.client.silence`，或主题增加分片 {filter_time} 秒后，等待会结束。",
   ],
   queue_changes_hands: [
     "{topic} 的某个队列为经典客户端成员保留，但该成员尚未读取或已不再读取。",
-    "请等待。其他消费者处理完手中的消息后，该成员会得到队列。已离开成员的锁会在一分钟内失效。",
+    "请等待。其他消费者处理完手中的消息后，该成员会得到队列。已离开成员的锁会在 {lock_time} 秒内失效。",
   ],
   unreadable: [
     "{topic} 中有消息无法读取。它会留在积压中，每分钟重试一次。",
     "请在 Broker 日志中查找 `message_unreadable` 和 `index_entry_unreadable`，并检查磁盘。",
+  ],
+  subscriber_vanished: [
+    "{topic} 的一些通道中有消息在等待，而它们的订阅者未经告别就消失了。",
+    "请启动订阅这些通道的消费者；`fulmarctl channel list '{topic}' --group '{group}' --behind` 会列出它们。如果不再需要，请用 `fulmarctl subscription update '{group}' '{topic}' --from-members` 结束这些订阅。",
   ],
   no_channels: [
     "没有成员订阅轻量主题 {topic} 的任何通道，因此该消费组收不到其中的消息。这些消息计为未读，不计入积压。",

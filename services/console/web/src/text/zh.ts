@@ -234,6 +234,7 @@ export const zh: typeof en = {
     queue_changes_hands: "队列正在交接",
     unreadable: "消息无法读取",
     no_channels: "未订阅通道",
+    subscriber_vanished: "订阅者已消失",
     selects_channels: "按通道消费",
     too_slow: "消费过慢",
     behind: "仍有积压",
