@@ -65,6 +65,7 @@ def _(context):
         same((answer.status, done.returncode), (400, USAGE), fields)
         check(words in answer.json["message"] and words in done.stderr, fields, answer.body, done.stderr)
     same(refusal(over_http(call, "t", r'"body": "a", "messageId": "\u001b"')), (400, "ILLEGAL_MESSAGE_ID"))
+    check("control character" in server.ctl("send", "t", "a", "--message-id=a\nb", status=USAGE), "--message-id")
     server.ctl("send", "t", "--from-json", stdin=json.dumps({"body": "gets a new id", "messageId": "a\nb"}))
     same(texts(call.take("t", "g", 1)), ["gets a new id"])
 

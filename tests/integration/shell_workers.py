@@ -5,7 +5,10 @@ import os
 import pathlib
 import signal
 import subprocess
+import time
+import types
 
+from changing_members import Machines, Peer
 from classic_producer import Producer
 from harness import case, check, free_address, same, until
 from shards import Shards
@@ -240,18 +243,99 @@ def _(context):
 
 @case("shell workers: a worker that stops keeps its message through a restart of the server")
 def _(context):
+    keep_through_a_restart(context, attempts=17)
+
+
+@case("shell workers: it also keeps a message that has only one attempt")
+def _(context):
+    keep_through_a_restart(context, attempts=1)
+
+
+@case("shell workers: it also keeps its message while the server is away for long")
+def _(context):
+    keep_through_a_restart(context, attempts=17, away_seconds=8)
+
+
+def keep_through_a_restart(context, attempts, away_seconds=0):
     server = context.server(endpoint=free_address())
-    ordered_jobs(server, "placed")
+    ordered_jobs(server, "placed", attempts=attempts)
     with releasing(context), worker(server, "sh job", "--follow") as process:
         await_processes(context, "placed")
         process.terminate()
         same(server.json("receive", "jobs", "--group=g", "--wait=2s"), [], "what another member gets")
         server.stop()
+        time.sleep(away_seconds)  # longer than the time that a client has for a new stream
         server.start()
         same(server.json("receive", "jobs", "--group=g", "--wait=10s"), [], "what another member gets")
         (context.dir / "go-placed").touch()
         same((process.wait(60), lines_of(context, "state")), (-signal.SIGTERM, ["placed"]))
     same((lag(server), dead_letters(server)), (0, 0))
+
+
+@case("shell workers: a worker with the addresses of all peers keeps its message when its peer stops")
+def _(context):
+    cluster = Machines(context, form=Peer)
+    first, leader, _ = cluster.all
+    cluster.lead_with(leader, leader.server)
+    ordered_jobs(leader.server, "placed", "paid")
+    of_all = types.SimpleNamespace(context=context, endpoint=",".join(one.server.endpoint for one in cluster.all))
+    with releasing(context), worker(of_all, "sh job", "--follow"):
+        processes = await_processes(context, "placed")
+
+        first.server.stop()
+
+        same(leader.server.json("receive", "jobs", "--group=g", "--wait=10s"), [], "what another member gets")
+        check(not any(map(has_ended, processes)), "the job was cut off")
+        (context.dir / "go").touch()
+        until(lambda: lines_of(context, "state") == ["placed", "paid"], 30, "both are done, in order")
+
+
+@case("shell workers: a second restart repeats nothing that a busy worker has finished after the first")
+def _(context):
+    server = context.server(endpoint=free_address())
+    ordered_jobs(server, "placed", "paid")
+    server.ctl("send", "jobs", "long", "--message-group=another")
+    with releasing(context), worker(server, "sh job", "--follow", "--parallel=2") as busy:
+        await_processes(context, "placed")
+        await_processes(context, "long")
+        busy.terminate()
+        server.stop()
+        server.start()
+        (context.dir / "go-placed").touch()
+        same([one["body"] for one in take(server, 1)], ["paid"])
+        same(server.json("receive", "jobs", "--group=g", "--wait=5s"), [])
+
+        server.stop()
+        server.start()
+
+        same(server.json("receive", "jobs", "--group=g", "--wait=5s"), [], "what comes again")
+
+
+@case("shell workers: a job that hangs is named, although its worker keeps asking for its message")
+def _(context):
+    server = context.server()
+    ordered_jobs(server, "placed", "paid")
+    with releasing(context), worker(server, "sh job", "--follow"):
+        await_processes(context, "placed")
+
+        until(lambda: "without acknowledging it" in server.ctl("group", "why", "g"), 60, "the worker is named")
+
+
+@case("shell workers: a log that nobody reads any more cuts off no job")
+def _(context):
+    server = context.server()
+    jobs(server)
+    server.ctl("send", "jobs", "slow")
+    job = 'test "$(cat)" = slow || exit 3; touch began; until [ -e go ]; do sleep 0.02; done; echo slow >>state'
+    with releasing(context), worker(server, job, "--follow", "--parallel=2", stderr=subprocess.PIPE) as process:
+        until((context.dir / "began").exists, 30, "the slow job runs")
+        process.stderr.close()
+
+        server.ctl("send", "jobs", "fails")
+
+        until(lambda: any(one["attempt"] > 1 for one in server.json("group", "deliveries", "g")), 60, "it is retried")
+        (context.dir / "go").touch()
+        until(lambda: lines_of(context, "state") == ["slow"], 30, "the slow job ends")
 
 
 @case("shell workers: jobs that are longer together than a message may be held all run once")

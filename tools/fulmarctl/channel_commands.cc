@@ -74,7 +74,7 @@ std::string NextMessageText(const admin::v1::Channel& channel) {
 }
 
 std::string SubscribersText(const admin::v1::Channel& channel) {
-  const auto append = [](std::string* out, const std::string& id) { out->append(id.empty() ? "(not back yet)" : id); };
+  const auto append = [](std::string* out, const std::string& id) { out->append(id.empty() ? "(absent)" : id); };
   return CellText(absl::StrJoin(channel.subscribers(), ", ", append));
 }
 

@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "absl/time/time.h"
 #include "services/common/options/command_line.h"
@@ -145,7 +146,9 @@ int Main(int argc, char** argv) {
     std::cerr << "fulmarctl: " << read.message() << "\n";
     return kUsage;
   }
+  invocation.session.other_endpoints = absl::StrSplit(invocation.session.endpoint, ',', absl::SkipWhitespace());
   invocation.session.endpoint = FirstThatAnswers(invocation.session);
+  std::erase(invocation.session.other_endpoints, invocation.session.endpoint);
   Session session(invocation.session);
   absl::Status status = invocation.run(session);
   status.Update(FlushOutput());

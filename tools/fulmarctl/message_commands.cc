@@ -13,6 +13,7 @@
 #include "absl/time/clock.h"
 #include "services/client/protocol/v2_convert.h"
 #include "services/common/base/status.h"
+#include "services/messages/own_id.h"
 #include "services/v2/doctor_id.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/message_input.h"
@@ -99,6 +100,7 @@ absl::Status Send(Session& session, const SendArguments& arguments, bool json) {
   }
   if (arguments.lines) return SendEachLine(session, arguments, json);
   if (arguments.from_json) return SendEachJsonLine(session, arguments, json);
+  FULMAR_RETURN_IF_ERROR(messages::CheckOwnId(arguments.id));
   absl::StatusOr<std::string> body = ReadBody(arguments);
   if (!body.ok()) return body.status();
   if (body->empty()) return absl::InvalidArgumentError("the body is empty, but needs at least one byte");

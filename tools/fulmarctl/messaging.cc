@@ -49,8 +49,10 @@ absl::Status ToAbsl(const client::Status& status) { return {AbslCodeOf(status), 
 
 client::ConnectionOptions ConnectionOf(const Session& session) {
   client::ConnectionOptions connection = session.connection();
-  std::string& endpoint = connection.endpoints.front();
-  if (endpoint.find(':') == std::string::npos) endpoint += ":443";  // as gRPC does for the other commands
+  for (const std::string& other : session.options().other_endpoints) connection.endpoints.push_back(other);
+  for (std::string& endpoint : connection.endpoints) {
+    if (endpoint.find(':') == std::string::npos) endpoint += ":443";  // as gRPC does for the other commands
+  }
   return connection;
 }
 

@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <iostream>
 #include <map>
 #include <memory>
@@ -217,6 +218,7 @@ absl::Status CheckSyntax(Programs& programs, const std::string& command) {
 }  // namespace
 
 absl::Status ReceiveAndExec(Session& session, const ExecOptions& options) {
+  std::signal(SIGPIPE, SIG_IGN);  // A log that nobody reads any more must not cut off the programs.
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<Programs> programs, Programs::Create());
   FULMAR_RETURN_IF_ERROR(CheckSyntax(*programs, options.command));
   ExecWorker worker(*programs, options.command);

@@ -17,7 +17,8 @@ std::atomic<int> postponed_signal = 0, input_to_end = -1;
 
 void PostponeSignal(int number) {
   postponed_signal = number;
-  std::signal(number, SIG_DFL);
+  // The first process of a container is not ended by default.
+  std::signal(number, getpid() == 1 ? +[](int again) { _exit(128 + again); } : SIG_DFL);
   dup2(open("/dev/null", O_RDONLY), input_to_end);  // the interrupted read starts again, and finds this
 }
 

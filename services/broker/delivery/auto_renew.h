@@ -35,7 +35,7 @@ class AutoRenew {
     const int64_t first_end_ms = flight.since_ms + period_ms_, age_ms = now_ms - flight.since_ms;
     if (now_ms < first_end_ms && !DeliveredBatches::IsReceived(flight.batch)) return std::min(first_end_ms, now_ms + std::max(kFirstLookMs, age_ms));
     if (flight.in_doubt) return std::nullopt;
-    const int64_t limit_ms = flight.since_ms + limit_ms_;
+    const int64_t limit_ms = flight.since_ms + int64_t{flight.kept_s} * 1000 + limit_ms_;
     if (now_ms >= limit_ms) return std::nullopt;
     return std::min(now_ms + period_ms_, limit_ms);
   }

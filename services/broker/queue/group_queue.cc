@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "services/broker/api/client_times.h"
 #include "services/broker/queue/delivered_batches.h"
 #include "services/common/base/status.h"
 
@@ -74,6 +75,7 @@ void GroupQueue::CountEarlier(int64_t offset, int32_t attempts) {
   flight.client = delivery.client;
   flight.serial = delivery.serial;
   flight.since_ms = delivery.now_ms;
+  flight.kept_s = 0;
   flight.batch = delivery.batch;
   flight.alone = delivery.alone || (delivery.again && flight.alone);
   if (!delivery.again || flight.untried) ++flight.attempt;
@@ -255,6 +257,8 @@ void GroupQueue::NotePause(int64_t offset) {
 
 void GroupQueue::Keep(int64_t offset, int32_t attempt, const Delivery& to) {
   Flight* found = flights_.Find(offset);
+  // Our client also asks so whether it still holds a message. That must not hide a listener that hangs.
+  const int64_t since_ms = found != nullptr && found->auto_renew && found->client == to.client ? found->since_ms : to.now_ms;
   if (found != nullptr) found->auto_renew = false;  // else Reschedule() takes it for a failure
   Reschedule(offset, attempt, to.now_ms, to.until_ms, found == nullptr ? 0 : found->serial);
   found = flights_.Find(offset);
@@ -263,7 +267,8 @@ void GroupQueue::Keep(int64_t offset, int32_t attempt, const Delivery& to) {
   flight.auto_renew = to.auto_renew;
   flight.in_doubt = flight.suspect = false;
   flight.client = to.client;
-  flight.since_ms = to.now_ms;
+  flight.since_ms = since_ms;
+  flight.kept_s = static_cast<int32_t>((to.now_ms - since_ms + 999) / 1000);
   flight.batch = to.batch;
 }
 
@@ -391,7 +396,7 @@ int64_t GroupQueue::MoveUp(int64_t to, index::Outcome how) {
   out.in_flight.reserve(flights_.size());
   flights_.ForEach([&](int64_t offset, const Flight& flight) {
     // One that was never delivered is the same as open.
-    if (flight.attempt > 0 || flight.acked) out.in_flight.push_back(Saved(offset, flight, wall_minus_steady));
+    if (WasDelivered(flight) || flight.acked) out.in_flight.push_back(Saved(offset, flight, wall_minus_steady));
   });
 }
 
@@ -436,7 +441,7 @@ bool GroupQueue::SaveChanges(absl::Duration wall_minus_steady, index::QueueProgr
     if (cursor_.Done(offset)) {
       if (!out.acked.empty() && out.acked.back().end == offset) ++out.acked.back().end;
       else out.acked.push_back({offset, offset + 1});
-    } else if (flight != nullptr && (flight->attempt > 0 || flight->acked)) {
+    } else if (flight != nullptr && (WasDelivered(*flight) || flight->acked)) {
       out.in_flight.push_back(Saved(offset, *flight, wall_minus_steady));
     } else {
       out.open.push_back(offset);
@@ -467,6 +472,9 @@ void GroupQueue::AddRestored(const index::InFlight& saved, const RestoreTimes& t
   const int64_t left_ms = absl::ToInt64Milliseconds(saved.invisible_until - absl::UnixEpoch() - times.wall_minus_steady -
                                                     absl::Milliseconds(times.now_ms));
   flight.until_ms = saved.auto_renew ? times.renew_until_ms : times.now_ms + std::clamp<int64_t>(left_ms, 0, flight.given_ms);
+  // A server that stops ends its streams. The time in which their clients can open new ones must not pass while it is away.
+  if (DeliveredBatches::IsOfStream(saved.batch) && !saved.failed)
+    flight.until_ms = std::max(flight.until_ms, std::min(times.renew_until_ms, times.now_ms + broker::times::kReturnsMs));
   flight.nacked = saved.failed || flight.until_ms <= times.now_ms;  // if its time was over before, nobody has it either
   if (CountsAsOut(flight)) ++out_;
   times_.Add(flight.until_ms, saved.offset);

@@ -53,6 +53,7 @@ struct Flight {
   int32_t attempt = 0;     // of the last delivery that counts, from 1; 0: there was none
   uint32_t serial = 0;     // of the delivery or change that made the valid handle; 0: by an earlier leader
   uint32_t hold = 0;       // which Hold() has it
+  int32_t kept_s = 0;      // so long after `since_ms`, its stream last asked to keep it
   uint64_t client = 0;     // ClientTable number
   int64_t until_ms = 0;
   int64_t given_ms = 0;    // how long until_ms was away when it was set
@@ -231,6 +232,8 @@ class GroupQueue {
   // In the order of their offsets.
   void ForEachFlight(absl::FunctionRef<void(int64_t offset, const Flight&)> visit) const { flights_.ForEach(visit); }
   static bool CountsAsOut(const Flight& flight) { return flight.state == Flight::State::kOut && !flight.nacked && !flight.ready; }
+  // A message can be out without an attempt, because a last one does not count when its stream ends in order.
+  static bool WasDelivered(const Flight& flight) { return flight.attempt > 0 || CountsAsOut(flight); }
   // Only its attempts and what it is suspected of may be changed.
   Flight* FindForBlame(int64_t offset) { return flights_.Find(offset); }
   virtual bool Done(int64_t offset) const { return cursor_.Done(offset); }

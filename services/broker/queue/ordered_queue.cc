@@ -441,7 +441,7 @@ int64_t OrderedQueue::MoveUp(int64_t to, index::Outcome how) {
 // ---- keeping
 
 std::optional<index::InFlight> OrderedQueue::SavedInOrder(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady) {
-  if (!flight.acked) return flight.attempt > 0 ? std::optional(Saved(offset, flight, wall_minus_steady)) : std::nullopt;
+  if (!flight.acked) return WasDelivered(flight) ? std::optional(Saved(offset, flight, wall_minus_steady)) : std::nullopt;
   // No time would end such a note, and a crash can undo the delivery that voids it. So the next leader delivers the message again.
   if (flight.state == Flight::State::kHeld && flight.outcome == index::Outcome::kAcknowledged) return std::nullopt;
   index::InFlight saved = Saved(offset, flight, wall_minus_steady);
@@ -473,11 +473,11 @@ void OrderedQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& 
   SaveLines(out.lines);
   heads_.ForEach([&](int64_t head) {
     const Flight* flight = Find(head);
-    if (flight == nullptr || flight->attempt == 0) out.open.push_back(head);
+    if (flight == nullptr || !WasDelivered(*flight)) out.open.push_back(head);
   });
   if (lineless_ == 0) return;
   flights_.ForEach([&](int64_t offset, const Flight& flight) {
-    if (flight.group == 0 && flight.attempt == 0) out.open.push_back(offset);
+    if (flight.group == 0 && !WasDelivered(flight)) out.open.push_back(offset);
   });
   std::sort(out.open.begin(), out.open.end());
 }

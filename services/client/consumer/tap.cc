@@ -220,7 +220,7 @@ void Tap::OnSettled(uint64_t sequence, const Status& status, const Ranges& refus
     open_ -= count;
     if (status.code() == Code::kStale) Doubt();  // whatever has taken this message may have taken others
   }
-  if (request.settlement.outcome == Outcome::kAck && status.ok()) Remember(std::move(request.settlement));
+  if (status.ok()) Remember(std::move(request.settlement));
   requests_.erase(found);
   Advance();
   hooks_.on_change();
@@ -237,10 +237,12 @@ void Tap::OnKept(const Request& request, const Status& status, const Ranges& ref
   TellWorkers();
 }
 
-void Tap::Remember(Settlement acknowledged) {
+// Every answer shows that older acknowledgements are safe. A later leader could take their repeat for a late listener.
+void Tap::Remember(Settlement answered) {
   const Instant now = Now();
-  confirmed_.emplace_back(now, std::move(acknowledged));
-  while (confirmed_.size() > kMostConfirmed || confirmed_.front().first < now - kMayBeUndone) confirmed_.pop_front();
+  if (answered.outcome == Outcome::kAck) confirmed_.emplace_back(now, std::move(answered));
+  while (confirmed_.size() > kMostConfirmed || (!confirmed_.empty() && confirmed_.front().first < now - kMayBeUndone))
+    confirmed_.pop_front();
 }
 
 void Tap::OnEnd(const Status& why) {

@@ -109,7 +109,7 @@ class Tap {
   void OnSettled(uint64_t sequence, const Status& status, const Ranges& refused);
   void OnEnd(const Status& why);
   void Reopen();
-  void Remember(Settlement acknowledged);
+  void Remember(Settlement answered);
 
   Session& session_;
   const Event& giving_up_;
