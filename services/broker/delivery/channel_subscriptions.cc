@@ -343,13 +343,14 @@ bool ChannelSubscriptions::SweepPlace(Subscription& place, const common::SliceBu
   ChannelMembers& members = place.channels()->members;
   const auto is_absent = [this](uint64_t client) { return IsAbsent(client); };
   bool waits = false;
-  for (const auto& [client, since_ms] : members.Sweep(now_ms, is_absent)) {
+  for (const auto& [client, noted_ms] : members.Sweep(now_ms, is_absent)) {
+    const int64_t since_ms = noted_ms.value_or(now_ms);
+    members.NoteAbsent(client, since_ms);
     const absl::Time since = absl::FromUnixMillis(since_ms) + context_.WallMinusSteady();
     const bool is_revoked = stored != nullptr && stored->filters_set > since;
     const bool is_over = is_revoked || now_ms - since_ms >= (is_crowded ? times::kReconnectsMs : times::kKeptMs);
     std::vector<ChannelRow> rows;
-    for (const uint64_t channel :
-         is_over || since_ms == now_ms ? members.ChannelsOf(client) : std::vector<uint64_t>()) {
+    for (const uint64_t channel : is_over || !noted_ms ? members.ChannelsOf(client) : std::vector<uint64_t>()) {
       common::CountVisits(1);
       const bool has_other = !std::ranges::all_of(members.SubscribersOf(channel), is_absent);
       if (has_other || is_revoked || (is_over && QueueOf(place, channel).IsIdle(channel)))

@@ -129,6 +129,7 @@ bool GroupFilters::IsGuest(Subscription& subscription, const ReceiveCommand& com
 
 absl::StatusOr<uint64_t> GroupFilters::AddGuest(Subscription& subscription, const Wish& wish) {
   Takers& takers = subscription.takers;
+  PauseIfIdle(subscription);
   const uint64_t before = takers.version();
   Takers::Taker* const taker = takers.FindOrAddGuest(wish.filter, wish.max_bytes);
   if (taker == nullptr) return RefuseFilter(subscription, wish.client_id);
@@ -150,8 +151,7 @@ absl::Status GroupFilters::Ask(Subscription& subscription, const PullCommand& pu
         .status();
   PauseIfIdle(subscription);
   subscription.takers.ran_until_ms_ = context_.NowMs();
-  if (const uint64_t reader = clients_.Find(pull.client))
-    subscription.takers.without_filter_.insert({.client = reader});
+  CountAsRead(subscription);
   EndUnused(subscription);
   return absl::OkStatus();
 }
@@ -164,13 +164,9 @@ void GroupFilters::Promised(Promise promise, const Filter& filter, Subscription*
   if (promised_.size() < kMaxPromised) promised_.insert_or_assign(std::move(promise), filter);
 }
 
-bool GroupFilters::IsMember(const Promise& promise) const {
-  return std::ranges::count(clients_.GroupsOf(promise.client), promise.group) > 0;
-}
-
 // The member's receives are told of a filter that is one too many.
 void GroupFilters::AddPromised(Subscription& subscription, const Promise& promise, const Filter& filter) {
-  if (!SharesMessages(subscription) || !IsMember(promise)) return;
+  if (!SharesMessages(subscription) || !clients_.IsIn(promise.client, promise.group)) return;
   const Takers::Member member = AsPromised(promise.client);
   const auto has_asked = [&](const Takers::Member& one) {
     if (one.kind == MemberKind::kStream) return clients_.NumberOf(one.client) == promise.client;
@@ -277,13 +273,14 @@ absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wis
   const bool is_new = taker == nullptr;
   if (is_new) {
     if (takers.heard() >= Takers::kMaxTakers) {
-      takers.without_filter_.insert(wish.member);  // so the filters without members end, if it stays
+      CountAsRead(subscription);  // so the filters without members end, if it goes on asking
       EndUnused(subscription);
     }
     if (takers.heard() >= Takers::kMaxTakers) return RefuseFilter(subscription, wish.client_id);
     taker = &takers.Add(wish.filter, wish.max_bytes);
   }
   takers.Join(*taker, wish.member);
+  if (wish.member.has_no_session) CountAsRead(subscription);
   if (wish.until_ms == Takers::kUntilRevoked && taker->until_ms != wish.until_ms) {
     if (SubscribedQueue* const first = KeeperOfFilters(subscription)) changes_.Changed(*first);
   }
@@ -305,7 +302,6 @@ absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wis
 void GroupFilters::Left(const GroupMember& member) {
   consumers_.ForEachOfGroup(member.group, [&](Subscription& subscription) {
     subscription.takers.Leave(AsClassic(member.client), context_.NowMs() + MemoryMs());
-    subscription.takers.without_filter_.erase(Takers::Member{.client = clients_.Find(member.client)});
   });
 }
 
@@ -329,8 +325,13 @@ void GroupFilters::ClientsGone(const std::vector<uint64_t>& clients, std::string
   consumers_.ForEachOfGroup(group, leave);
 }
 
+void GroupFilters::CountAsRead(Subscription& subscription) {
+  subscription.takers.is_read_until_ms_ = context_.NowMs() + times::kNextCallMs;
+}
+
 bool GroupFilters::PauseIfIdle(Subscription& subscription) {
   const int64_t now_ms = context_.NowMs();
+  if (now_ms >= subscription.takers.is_read_until_ms_) subscription.takers.is_read_until_ms_ = 0;
   if (subscription.takers.HasMember() || !SharesMessages(subscription)) return false;
   // The last member may have been gone since its last call, so single calls add up to nothing.
   const int64_t since_ms = std::exchange(subscription.takers.ran_until_ms_, now_ms);
@@ -342,7 +343,7 @@ bool GroupFilters::PauseIfIdle(Subscription& subscription) {
 }
 
 void GroupFilters::Sweep() {
-  absl::erase_if(promised_, [this](const auto& one) { return !IsMember(one.first); });
+  absl::erase_if(promised_, [this](const auto& one) { return !clients_.IsIn(one.first.client, one.first.group); });
   const absl::btree_set<uint64_t> ids = std::exchange(swept_, {});  // after a change of leader: all
   consumers_.ForEachInSlices(std::vector(ids.begin(), ids.end()), [this](Subscription& subscription) {
     EndUnused(subscription);

@@ -91,12 +91,14 @@ class GroupFilters {
   absl::StatusOr<uint64_t> Add(Subscription& subscription, const Wish& wish);
   bool IsGuest(Subscription& subscription, const ReceiveCommand& command) const;
   absl::StatusOr<uint64_t> AddGuest(Subscription& subscription, const Wish& wish);
+  // For a caller without a session, a reader by offset that is no member, and one whose filter is refused. Their other
+  // calls must not let the time of filters run, so they count as members only until their next one here is due.
+  void CountAsRead(Subscription& subscription);
   // While the group has no member, the time of its filters stands still. Returns whether it has none.
   bool PauseIfIdle(Subscription& subscription);
   // Those that were there before the subscription.
   void AddEarlierMembers(Subscription& subscription);
   void AddPromised(Subscription& subscription, const Promise& promise, const Filter& filter);
-  bool IsMember(const Promise& promise) const;
   void AddAnnounced(Subscription& subscription, const GroupMember& member, const GroupMember::Topic& topic);
   void EndUnused(Subscription& subscription);
   // A client of the group has not asked this leader for messages of the topic. `taker` may be its filter.

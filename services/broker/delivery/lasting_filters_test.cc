@@ -177,6 +177,20 @@ TEST_F(LastingFiltersTest, AReaderWithoutAHeartbeatDoesNotWaitForEver) {
   EXPECT_EQ(Row().lag, 0);
 }
 
+TEST_F(LastingFiltersTest, AReaderThatHasStoppedPullingEndsNoFilterThroughItsOtherCalls) {
+  Start();
+  Get(By("old", "r"));
+  scheduler.RunFor(absl::Hours(1));
+  Put({"r1"});
+  Classic reader{.id = "assigned", .filter = "p", .connection = 1};
+  ASSERT_TRUE(Take(reader).ok());
+  Pull(reader);
+
+  Pass(absl::Minutes(10), [&] { Beat("assigned"); });
+
+  EXPECT_THAT(Get(By("old", "r")), ElementsAre("r1"));
+}
+
 TEST_F(LastingFiltersTest, SettingThemEndsTheWaitForADepartedOneAtOnce) {
   Start();
   Get(By("old", "p || r"));

@@ -41,8 +41,8 @@ Takers::Taker* Takers::FindOrAddGuest(const Filter& filter, uint64_t max_bytes) 
 }
 
 bool Takers::HasMember() const {
-  return std::ranges::any_of(takers_, [](const Taker& taker) { return !taker.members.empty(); }) ||
-         !without_filter_.empty();
+  const auto has_one = [](const Taker& taker) { return !std::ranges::all_of(taker.members, &Member::has_no_session); };
+  return is_read_until_ms_ != 0 || std::ranges::any_of(takers_, has_one);
 }
 
 bool Takers::MustSkipNothing(const Taker& taker) const {
@@ -72,7 +72,6 @@ bool Takers::MaySkip() const {
 
 void Takers::Join(Taker& taker, const Member& member) {
   if (!taker.members.insert(member).second) return;
-  without_filter_.erase(member);
   taker.is_revoked = false;
   if (!std::exchange(taker.here, true)) changed_here_ = true;
   for (Taker& other : takers_) {
@@ -81,14 +80,12 @@ void Takers::Join(Taker& taker, const Member& member) {
 }
 
 void Takers::Leave(const Member& member, int64_t until_ms) {
-  without_filter_.erase(member);
   for (Taker& taker : takers_) {
     if (taker.members.erase(member) > 0) taker.CountUntil(until_ms);
   }
 }
 
 void Takers::LeaveIf(absl::FunctionRef<bool(const Member&)> has_left, int64_t until_ms) {
-  absl::erase_if(without_filter_, has_left);
   for (Taker& taker : takers_) {
     if (absl::erase_if(taker.members, has_left) > 0) taker.CountUntil(until_ms);
   }

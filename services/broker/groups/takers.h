@@ -152,8 +152,8 @@ class Takers {
   bool changed_here_ = false;              // WishesHere() has changed since GroupFilters has reported it
   std::optional<absl::Time> filters_set_;  // as the stored subscription last said
   int64_t ran_until_ms_ = -kUntilRevoked;  // the filters' times are true as of then: a member's last call
-  // Members whose filter was one too many, and clients that read by offset and have not named theirs.
-  absl::btree_set<Member> without_filter_;
+  // Until then, somebody reads whose presence says nothing about this topic. GroupFilters sets it to 0 afterwards.
+  int64_t is_read_until_ms_ = 0;
   std::vector<Filter> declared_;
   std::vector<Taker> takers_;  // in the order of their coming
   uint32_t last_id_ = 0;

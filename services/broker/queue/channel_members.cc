@@ -1,7 +1,8 @@
 #include "services/broker/queue/channel_members.h"
-#include "services/broker/api/client_times.h"
 
 #include <iterator>
+
+#include "services/broker/api/client_times.h"
 
 namespace fulmar::broker {
 
@@ -66,8 +67,7 @@ std::vector<ChannelMembers::Absent> ChannelMembers::Sweep(int64_t now_ms,
     const bool has_rows = !member.channels.empty() || !member.reserved.empty();
     if (has_rows && is_absent(client)) {
       member.changes.clear();  // The list with which it returns has crossed nothing.
-      member.absent_since_ms = member.absent_since_ms.value_or(now_ms);
-      absent.push_back({client, *member.absent_since_ms});
+      absent.push_back({client, member.absent_since_ms});
     } else {
       member.absent_since_ms.reset();
     }

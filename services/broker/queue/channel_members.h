@@ -42,11 +42,12 @@ class ChannelMembers {
   std::vector<uint64_t> ReservedFor(uint64_t client) const;
   size_t reservations() const { return reservations_.size(); }
 
-  // Forgets old changes, and notes who is absent. Returns these clients.
+  // Forgets old changes, and returns the clients that are absent.
   struct Absent {
     uint64_t client = 0;
-    int64_t since_ms = 0;  // when that was noted
+    std::optional<int64_t> since_ms;  // of the first NoteAbsent()
   };
+  void NoteAbsent(uint64_t client, int64_t since_ms) { members_.at(client).absent_since_ms = since_ms; }
   std::vector<Absent> Sweep(int64_t now_ms, absl::FunctionRef<bool(uint64_t client)> is_absent);
 
   bool Has(uint64_t client, uint64_t channel) const { return subscribers_.contains({channel, client}); }

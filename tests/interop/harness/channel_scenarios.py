@@ -231,13 +231,16 @@ def a_slow_channel_holds_up_no_other(c):
 
 @scenario(LITE, gateway=True)
 def channels_end_with_their_client(c):
-    """After a goodbye or a kill, the subscription ends, and another member gets the message that was being processed."""
+    """A goodbye ends the subscription. After a kill, the channel stays in the lag until another member subscribes, which
+    gets the message that was being processed."""
     topic = LiteTopic(c)
     polite, victim = topic.push("blue"), topic.push("red", agent=c.own_agent(), hold=True)
     expect(victim, topic.send("red:0", "red:1")[0])
     victim.agent.kill()
     polite.stop()
-    wait_until(lambda: not topic.subscribed(), "a subscription outlasts its client")
+    wait_until(lambda: "blue" not in topic.subscribed(), "a subscription outlasts its client's goodbye")
+    wait_until(lambda: topic.subscribed()["red"]["subscribers"] == [""], "the killed client has not vanished")
+    check(int(topic.subscribed()["red"]["lag"]) == 2, f"the lag lacks its messages: {topic.subscribed()}")
     expect(topic.push("red"), "red:0", "red:1")
 
 
