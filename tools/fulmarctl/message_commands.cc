@@ -234,25 +234,27 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
   // Several brokers share the waiting time, so that a message on any of them is met soon.
   const absl::Duration each = std::max(wait / static_cast<int64_t>(brokers->size()), absl::Milliseconds(1));
   int received = 0;
-  bool refused = false;
+  bool is_waiting = false;
+  // With --follow, a full quota or a server that is away is a reason to wait. What was not acknowledged comes again.
+  const auto unless_passing = [&](const absl::Status& status) {
+    const bool may_pass = absl::IsResourceExhausted(status) || absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status);
+    if (!arguments.follow || !may_pass) return status;
+    if (!std::exchange(is_waiting, true)) std::cerr << "waiting: " << status.message() << "\n";
+    absl::SleepFor(absl::Seconds(1));
+    return absl::OkStatus();
+  };
   const absl::Time until = absl::Now() + wait;
   for (size_t turn = 0;; ++turn) {
     const v2::MessageQueue& queue = (*brokers)[turn % brokers->size()];
     const int want = arguments.follow ? 32 : std::min(arguments.max - received, 32);
     absl::StatusOr<std::vector<v2::Message>> messages = Poll(session, arguments, queue, want, arguments.follow ? std::max(each, absl::Seconds(1)) : each);
-    if (arguments.follow && absl::IsResourceExhausted(messages.status())) {  // such as the group's quota
-      if (!std::exchange(refused, true)) std::cerr << "waiting: " << messages.status().message() << "\n";
-      absl::SleepFor(absl::Seconds(1));
-      continue;
-    }
-    if (!messages.ok()) return messages.status();
+    FULMAR_RETURN_IF_ERROR(unless_passing(messages.status()));
+    if (!messages.ok()) continue;
     for (const v2::Message& message : *messages) Print(message, json);
     FULMAR_RETURN_IF_ERROR(FlushOutput());
     received += static_cast<int>(messages->size());
-    if (arguments.ack && !messages->empty()) {
-      if (absl::Status acked = AcknowledgeAt(session, queue, session.Name(arguments.group), *messages); !acked.ok()) return acked;
-    }
-    if (arguments.follow && messages->empty()) FULMAR_RETURN_IF_ERROR(sync_channels(v2::COMPLETE_ADD));  // They end if the output blocks for long.
+    if (arguments.ack && !messages->empty()) FULMAR_RETURN_IF_ERROR(unless_passing(AcknowledgeAt(session, queue, session.Name(arguments.group), *messages)));
+    if (arguments.follow && messages->empty()) FULMAR_RETURN_IF_ERROR(unless_passing(sync_channels(v2::COMPLETE_ADD)));  // They end if the output blocks for long.
     if (arguments.follow) continue;  // until the user interrupts
     if (received >= arguments.max || (messages->empty() && absl::Now() >= until)) break;
   }
@@ -320,7 +322,7 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
       ->check(DurationText())
       ->capture_default_str();
   CLI::Option* ack = receive->add_flag("--ack", receive_arguments->ack, "Acknowledge the messages once they are printed");
-  receive->add_flag("--follow", receive_arguments->follow, "Continue until interrupted");
+  receive->add_flag("--follow", receive_arguments->follow, "Continue until interrupted, also while the server is away");
   CLI::Option* exec = receive->add_option("--exec", receive_arguments->exec,
                                           "Run this shell command for each message, with the body as its input. Exit code 0 acknowledges the message; "
                                           "otherwise it is retried (docs/shell.md)");

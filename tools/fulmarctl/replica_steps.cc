@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "services/admin/leader_views.h"
 #include "tools/fulmarctl/output.h"
 
@@ -69,7 +70,11 @@ absl::Status Change(Session& session, const std::string& shard, const std::vecto
   admin::v1::ChangeReplicasRequest request;
   request.set_shard(shard);
   for (const admin::v1::ReplicaChange& change : changes) *request.add_changes() = change;
-  return CallAdmin(session, &AdminService::Stub::ChangeReplicas, request).status();
+  // A new replica asks for its own changes, and one of these may be under way.
+  for (const absl::Time end = absl::Now() + session.options().timeout;; absl::SleepFor(kLookPeriod / 5)) {
+    absl::Status changed = CallAdmin(session, &AdminService::Stub::ChangeReplicas, request).status();
+    if (!absl::IsUnavailable(changed) || absl::Now() >= end) return changed;
+  }
 }
 
 // Until the learner has nearly everything. It says how far that is, and every few seconds that it still waits.
@@ -84,7 +89,9 @@ static absl::Status AwaitCaughtUp(Session& session, const std::string& shard, ui
   for (;;) {
     const absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
     if (!shards.ok() && !MayPass(shards.status())) return shards.status();
-    std::string state = shards.ok() ? "has not contacted the leader: check that it is running, with this id"
+    const bool is_late = absl::Now() - begun > kTellPeriod;
+    std::string state = shards.ok() ? (is_late ? "has not contacted the leader: check that it is running, with this id"
+                                               : "begins to copy")
                                     : absl::StrCat("cannot be looked at (", shards.status().message(), ")");
     bool found = false;
     for (const ShardReplicas& one : shards.value_or(std::vector<ShardReplicas>())) {
