@@ -161,6 +161,7 @@ def _(context):
 def _(context):
     server = context.server()
     topic_with(server, 3, queues=2)
+    now()  # The time that it offers must not be that of these messages too.
     fill(server, 4, queue=1)
     between = now()
     fill(server, 2)
