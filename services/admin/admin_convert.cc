@@ -226,6 +226,7 @@ admin::v1::ShardStatus ToProto(const broker::ShardStatus& status) {
   proto.set_undecided_transactions(status.undecided_transactions);
   proto.set_parked_transactions(status.parked_transactions);
   proto.set_retention_waits(status.retention_waits);
+  proto.set_future_time(status.future_time);
   return proto;
 }
 

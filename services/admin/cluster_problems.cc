@@ -38,6 +38,10 @@ std::string ReplicasText(const std::vector<const ServiceStatus*>& replicas) {
   });
 }
 
+std::string TimeText(int64_t seconds) {
+  return absl::FormatTime("%FT%TZ", absl::FromUnixSeconds(seconds), absl::UTCTimeZone());
+}
+
 bool IsFull(const Replica& replica) {
   return replica.disk_full() || (replica.has_free_disk_bytes() && replica.free_disk_bytes() < kNoSpace);
 }
@@ -102,6 +106,7 @@ Problem OfProcess(std::string_view code, const ServiceStatus& process, std::stri
 }
 
 Problem WithoutLeader(const std::string& log, const Voters& voters) {
+  if (voters.count == 0) return OfLog("log_without_data", log);
   if (voters.contradicted > 0 && voters.there.size() - voters.contradicted < voters.majority())
     return OfVoters("histories_differ", log, voters, {{"stopped", absl::StrCat(voters.contradicted)}});
   const bool is_new = voters.empty == voters.there.size();  // as far as anybody can tell
@@ -146,6 +151,11 @@ void LookAtShards(const GetClusterStatusResponse& status, std::vector<Problem>& 
     if (const std::string_view code = CodeOfShard(status, shard); !code.empty())
       problems.push_back(OfLog(code, shard.name(), {{"endpoint", shard.endpoint()}, {"detail", shard.problem()}}));
     if (shard.retention_waits()) problems.push_back(OfLog("retention_waits", shard.name()));
+    if (shard.future_time() != 0) {
+      const Arguments arguments = {{"time", TimeText(shard.future_time())},
+                                   {"seconds", absl::StrCat(shard.future_time())}};
+      problems.push_back(OfLog("store_times_ahead", shard.name(), arguments));
+    }
   }
   // An offset service alone knows of no shards.
   const auto is_offset = [](const ServiceStatus& one) { return one.role() == kOffsetLog; };
@@ -232,22 +242,54 @@ void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem
   }
 }
 
+// A peer has a row for each of its logs, but one clock.
+void LookAtClocks(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  std::map<std::string, int64_t> ahead;
+  for (const ServiceStatus& process : status.services()) {
+    if (process.clock_ahead_seconds() != 0) ahead.emplace(process.endpoint(), process.clock_ahead_seconds());
+  }
+  for (const auto& [endpoint, seconds] : ahead) {
+    problems.push_back(
+        MakeProblem("clock_differs", {{"endpoint", endpoint},
+                                      {"seconds", absl::StrCat(seconds)},
+                                      {"amount", absl::FormatDuration(absl::AbsDuration(absl::Seconds(seconds)))},
+                                      {"direction", seconds > 0 ? "ahead of" : "behind"}}));
+  }
+}
+
+// Accepting the loss of a shard that is there would give up what it is about to say.
+Problem WaitFor(const GetClusterStatusResponse& status, std::string_view code, const std::string& shard,
+                Arguments arguments = {}) {
+  Problem problem = OfLog(code, shard, std::move(arguments));
+  if (std::ranges::any_of(status.services(), [&shard](const auto& one) { return one.log() == shard && Answers(one); }))
+    problem.remedy =
+        "that shard is there, and answers within seconds once it serves; if it does not serve, see its problem";
+  return problem;
+}
+
+Problem SetAside(const v1::Deleted& deleted, const Arguments& arguments) {
+  Problem problem = MakeProblem("set_aside", arguments);
+  if (deleted.is_group()) return problem;
+  absl::StrAppend(&problem.remedy, ". To give its waiting messages to the present topic, run `fulmarctl topic merge ",
+                  deleted.name(), " --id ", deleted.id(), "`");
+  return problem;
+}
+
 void LookAtLosses(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
   for (const ServiceStatus& process : status.services()) {
     const std::map<std::string, google::protobuf::Timestamp> lost(process.lost_data().begin(),
                                                                   process.lost_data().end());  // in a steady order
-    for (const auto& [log, noticed] : lost) {
-      const absl::Time time = absl::FromUnixSeconds(noticed.seconds());
-      problems.push_back(OfLog("data_lost", log, {{"time", absl::FormatTime("%FT%TZ", time, absl::UTCTimeZone())}}));
-    }
-    for (const std::string& shard : process.awaited_shards()) problems.push_back(OfLog("offset_recovering", shard));
+    for (const auto& [log, noticed] : lost)
+      problems.push_back(OfLog("data_lost", log, {{"time", TimeText(noticed.seconds())}}));
+    for (const std::string& shard : process.awaited_shards())
+      problems.push_back(WaitFor(status, "offset_recovering", shard));
     for (const v1::Deleted& deleted : process.stuck_deletions()) {
       const Arguments arguments = {{"kind", deleted.is_group() ? "group" : "topic"},
                                    {"name", deleted.name()},
                                    {"id", absl::StrCat(deleted.id())}};
       problems.push_back(deleted.awaited_shards().empty()
-                             ? MakeProblem("set_aside", arguments)
-                             : OfLog("name_reserved", deleted.awaited_shards(0), arguments));
+                             ? SetAside(deleted, arguments)
+                             : WaitFor(status, "name_reserved", deleted.awaited_shards(0), arguments));
     }
   }
 }
@@ -363,6 +405,7 @@ std::vector<Problem> ProblemsOf(const GetClusterStatusResponse& status) {
   LookAtLosses(status, problems);
   LookAtProcesses(status, problems);
   LookAtFreeSpace(status, problems);
+  LookAtClocks(status, problems);
   LookAtFormats(status, problems);
   LookAtFormatVersions(status, problems);
   LookAtZones(status, problems);

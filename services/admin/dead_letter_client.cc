@@ -102,9 +102,16 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
     Finish();
   }
 
-  void Forward(admin::v1::RetriedDeadLetter& result, const std::string& shard, std::string copy) {
+  admin::v1::ForwardRetryRequest NewStep() const {
     admin::v1::ForwardRetryRequest step;
     step.set_group(request_.group());
+    step.set_progress_namespace(request_.progress_namespace());
+    if (request_.has_source()) *step.mutable_source() = request_.source();
+    return step;
+  }
+
+  void Forward(admin::v1::RetriedDeadLetter& result, const std::string& shard, std::string copy) {
+    admin::v1::ForwardRetryRequest step = NewStep();
     if (how_.is_redrive) {
       step.mutable_redrive()->set_topic(result.topic());
       step.mutable_redrive()->set_copy(std::move(copy));
@@ -121,9 +128,7 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
   }
 
   void Mark(admin::v1::RetriedDeadLetter& result) {
-    admin::v1::ForwardRetryRequest step;
-    step.set_group(request_.group());
-    step.set_progress_namespace(request_.progress_namespace());
+    admin::v1::ForwardRetryRequest step = NewStep();
     step.mutable_sent()->set_queue(result.letter().message().system_properties().queue_id());
     step.mutable_sent()->set_offset(result.letter().message().system_properties().queue_offset());
     Ask<Forwarded>(result.letter().shard(), "ForwardRetry", step,
@@ -152,7 +157,7 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
 
 void RemoteAdminView::RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request,
                                        index::Done<admin::v1::RetryDeadLettersResponse> done) {
-  const auto shards = ServingShardsOf(index::DeadLetterTopicOf(request.group()));
+  const auto shards = ServingShardsOf(LettersFrom(request).topic());
   if (!shards.ok()) return std::move(done)(shards.status());
   absl::StatusOr<RetryRun> run = ParseRetryRun(request.page(), std::vector(shards->begin(), shards->end()));
   if (!run.ok()) return std::move(done)(run.status());

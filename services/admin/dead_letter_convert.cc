@@ -48,6 +48,12 @@ index::GroupDefinition RedriveGroup(std::string_view name_space) {
   return group;
 }
 
+absl::Status CheckNames(const broker::LettersOf& letters) {
+  if (!letters.source) return index::CheckGroupName(letters.group);
+  if (!letters.group.empty()) return absl::InvalidArgumentError("name a group or a source, not both");
+  return index::CheckTopicName(letters.source->topic);
+}
+
 std::string ToText(const RetryPage& page) {
   return absl::StrCat(page.within.from.queue, "/", page.within.from.offset, "/", page.within.until_ms, "/", page.shard);
 }
@@ -75,8 +81,8 @@ absl::StatusOr<broker::RetryLettersCommand> RetryFrom(const admin::v1::RetryDead
   if (request.max_redrives() < 0)
     return absl::InvalidArgumentError(absl::StrCat("max_redrives of ", request.max_redrives(), " is negative"));
   broker::RetryLettersCommand command;
-  command.letters = {request.group(), RedriveGroup(request.progress_namespace()).name};
-  FULMAR_RETURN_IF_ERROR(index::CheckGroupName(command.letters.group));
+  command.letters = LettersFrom(request);
+  FULMAR_RETURN_IF_ERROR(CheckNames(command.letters));
   FULMAR_RETURN_IF_ERROR(index::CheckGroupName(command.letters.progress_group));
   FULMAR_ASSIGN_OR_RETURN(command.tags, broker::Filter::Parse(broker::FilterKind::kTag, request.tags()));
   for (const auto& property : request.properties()) command.properties.emplace_back(property.first, property.second);

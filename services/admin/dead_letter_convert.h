@@ -15,6 +15,18 @@ namespace fulmar::admin {
 // The group whose progress says which dead letters were sent again, as `fulmarctl dlq redrive` creates it.
 index::GroupDefinition RedriveGroup(std::string_view name_space);
 
+// Of a RetryDeadLettersRequest or a ForwardRetryRequest.
+template <class Request>
+broker::LettersOf LettersFrom(const Request& request) {
+  broker::LettersOf letters{request.group(), RedriveGroup(request.progress_namespace()).name};
+  const admin::v1::RedriveSource& source = request.source();
+  if (request.has_source())
+    letters.source = {source.topic(), {source.groups().begin(), source.groups().end()}, source.delayed()};
+  return letters;
+}
+// Errors: InvalidArgument.
+absl::Status CheckNames(const broker::LettersOf& letters);
+
 // Where a run goes on at one shard.
 struct RetryPage {
   std::string shard;  // empty: the first one

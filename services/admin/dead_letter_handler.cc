@@ -62,7 +62,7 @@ void AdminHandler::Retry(AdminView::Retrying how, common::UnaryCall* reply,
                          admin::v1::RetryDeadLettersResponse* response) {
   absl::Status valid = RetryFrom(*request, "").status();
   if (request->forwards()) valid.Update(reply->context().caller().CheckService("ForwardRetry"));
-  if (!request->to().empty())
+  if (!request->to().empty() || request->has_source())
     valid.Update(absl::InvalidArgumentError("`to` is for RedriveDeadLetters; a retry goes to its group"));
   if (!valid.ok()) return EndRetryCall(reply, valid);
   const auto retry = [this, how, reply, request, response](const absl::Status& ready) {
@@ -93,9 +93,9 @@ void AdminHandler::Redrive(AdminView::Retrying how, common::UnaryCall* reply,
                            const admin::v1::RetryDeadLettersRequest* request,
                            admin::v1::RetryDeadLettersResponse* response) {
   const index::GroupDefinition marks = RedriveGroup(request->progress_namespace());
-  const std::string letters = index::DeadLetterTopicOf(request->group());
+  const std::string letters = LettersFrom(*request).topic();
   absl::Status valid = RetryFrom(*request, "").status();
-  if (!request->to().empty()) valid.Update(index::CheckTopicName(request->to()));
+  if (!request->to().empty() || request->has_source()) valid.Update(index::CheckTopicName(request->to()));
   if (request->to().starts_with(index::kRetryPrefix) || request->to() == letters) {
     valid.Update(absl::InvalidArgumentError(absl::StrCat(
         "topic '", request->to(), "' cannot take these dead letters; `dlq retry` gives them back to their group")));
@@ -110,13 +110,13 @@ void AdminHandler::Redrive(AdminView::Retrying how, common::UnaryCall* reply,
     if (!request->forwards()) return RedriveAsAllowed(how, reply, request, response);
     view_.RetryDeadLetters(how, *request, AnswerWithBatch(reply, response));  // the registry has checked the rights
   };
-  definitions_.GetTopic(letters,
-                        [this, how, reply, marks, redrive](const absl::StatusOr<index::TopicDefinition>& topic) {
-                          if (absl::IsNotFound(topic.status()))
-                            return EndRetryCall(reply, absl::OkStatus());  // no message ever died
-                          if (!topic.ok() || how.is_preview || !view_.has_shard()) return redrive(topic.status());
-                          definitions_.EnsureGroup(marks, [redrive](const auto& made) { redrive(made.status()); });
-                        });
+  definitions_.GetTopic(
+      letters, [this, how, reply, request, marks, redrive](const absl::StatusOr<index::TopicDefinition>& topic) {
+        if (absl::IsNotFound(topic.status()) && !request->has_source())
+          return EndRetryCall(reply, absl::OkStatus());  // no message ever died
+        if (!topic.ok() || how.is_preview || !view_.has_shard()) return redrive(topic.status());
+        definitions_.EnsureGroup(marks, [redrive](const auto& made) { redrive(made.status()); });
+      });
 }
 
 void AdminHandler::RedriveAsAllowed(AdminView::Retrying how, common::UnaryCall* reply,
@@ -169,8 +169,7 @@ void AdminHandler::DismissDeadLetters(common::UnaryCall* reply, const admin::v1:
 
 void AdminHandler::ForwardRetry(common::UnaryCall* reply, const admin::v1::ForwardRetryRequest* request,
                                 admin::v1::ForwardRetryResponse* /*response*/) {
-  if (const absl::Status named = index::CheckGroupName(request->group()); !named.ok())
-    return EndRetryCall(reply, named);
+  if (const absl::Status named = CheckNames(LettersFrom(*request)); !named.ok()) return EndRetryCall(reply, named);
   view_.ForwardRetry(*request, [reply](const absl::Status& status) { EndRetryCall(reply, status); });
 }
 
@@ -223,8 +222,7 @@ void LocalAdminView::ForwardRetry(admin::v1::ForwardRetryRequest request, index:
                                std::move(done));
   if (!request.has_sent())
     return shard_.StoreRetry(request.group(), std::move(*request.mutable_copy()), std::move(done));
-  shard_.MarkRetried({request.group(), RedriveGroup(request.progress_namespace()).name},
-                     {request.sent().queue(), request.sent().offset()}, std::move(done));
+  shard_.MarkRetried(LettersFrom(request), {request.sent().queue(), request.sent().offset()}, std::move(done));
 }
 
 }  // namespace fulmar::admin

@@ -29,16 +29,20 @@ constexpr ProblemKind kProblemKinds[] = {
      "{log_name} has lost its majority: {empty} of its {voters} replicas have started empty, and cannot vote",
      "start them with their old disks. If those are gone for good, stop all replicas and go on with one that has data: "
      "`fulmar recover --help`"},
+    {"log_without_data", Severity::kDown, "{log_name} has no leader: all its replicas that answer are empty",
+     "start the replica that has the data, or all replicas of a new cluster. After a restore, that is the one which "
+     "said \"It gets the data\"; if none did, restore again with the same --replica on every machine"},
     {"histories_differ", Severity::kDown,
      "{log_name} has no leader, and gets none by itself: its replicas have different histories, and {stopped} of its "
      "{voters} have stopped. Each side may have acknowledged messages that the other lacks",
      "empty no folder, and choose a side: see \"When a replica has what the others lost\" in docs/lost-majority.md"},
     {"leader_full", Severity::kDown, "{log_name} refuses sends: the disk of {endpoint} is full",
-     "make room with `fulmarctl topic update TOPIC --retention-bytes SIZE`, or enlarge it; sends go on by themselves"},
+     "make room with `fulmarctl topic update TOPIC --retention-bytes SIZE`, or enlarge it; sends go on by themselves. "
+     "If other files have filled it, delete some of those"},
     {"majority_full", Severity::kDown,
      "{log_name} stores nothing new: only {able} of its {voters} replicas run and have disk space, and {majority} must",
      "make room (in a shard, with `fulmarctl topic update TOPIC --retention-bytes SIZE`) or enlarge the disks; it goes "
-     "on by itself"},
+     "on by itself. If other files have filled them, delete some of those"},
     {"shard_away", Severity::kDown, "{log} is away: none of its brokers answers",
      "start them, or restore its backup. Giving it up loses every message that only it has: see \"A shard that is gone "
      "for good\" in docs/scaling.md"},
@@ -69,6 +73,13 @@ constexpr ProblemKind kProblemKinds[] = {
     {"retention_waits", Severity::kDegraded,
      "{log} was restored, and keeps messages that its retention would remove, so its disk fills up",
      "let consumers catch up or raise the limits, and then run `fulmarctl cluster resume-retention`"},
+    {"clock_differs", Severity::kDegraded,
+     "the clock of {endpoint} is {amount} {direction} those of the other replicas, whose time it uses instead",
+     "set that machine's clock, and keep it synchronised"},
+    {"store_times_ahead", Severity::kDegraded,
+     "{log} gives every new message the store time {time}, which a wrong clock has left in its log, so no message "
+     "gets old",
+     "check the clocks of its servers. If they are right now, restart each with --broker.wrong_time={seconds}"},
     {"replica_full", Severity::kDegraded, "the disk of replica {replica} of {log_name} at {endpoint} is full",
      "make room (in a shard, with `fulmarctl topic update TOPIC --retention-bytes SIZE`) or enlarge it; the replica "
      "goes on by itself"},

@@ -291,6 +291,8 @@ class LogRun {
     copy.shard = source.shard();
     copy.first = source.first();
     copy.places = Places(source);
+    if (const auto& state = source.facts().state) copy.members = {state->voters.begin(), state->voters.end()};
+    copy.forgotten = log_.forgotten;
     FULMAR_ASSIGN_OR_RETURN(copy.pieces, maker_.Make(source, std::move(shared)));
     return absl::OkStatus();
   }

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -32,9 +33,10 @@ struct LogToCopy {
   // Called only for a log with other replicas. Null: nobody knows where they are.
   std::function<absl::StatusOr<LeaderEnd>(const std::string& shard)> ask_leader = nullptr;
   PieceMaker::Progress progress = [](int64_t, int64_t) {};
-  std::string drained_shards = {};  // as LogCopy::drained_shards
-  std::string missing = {};         // what the caller knows its copy to lack
-  PlaceMarks place = {};            // of its data folder
+  std::string drained_shards = {};       // as LogCopy::drained_shards
+  std::set<std::string> forgotten = {};  // as LogCopy::forgotten
+  std::string missing = {};              // what the caller knows its copy to lack
+  PlaceMarks place = {};                 // of its data folder
 };
 
 struct RunOptions {

@@ -52,6 +52,8 @@ nlohmann::json CopyToJson(const LogCopy& copy) {
                         {"pieces", std::move(pieces)}};
   if (copy.committed) out["committed"] = CursorToJson(*copy.committed);
   if (!copy.drained_shards.empty()) out["drained_shards"] = copy.drained_shards;
+  if (!copy.members.empty()) out["members"] = copy.members;
+  if (!copy.forgotten.empty()) out["forgotten"] = copy.forgotten;
   for (const auto& [replica, marks] : copy.places) out["places"][absl::StrCat(replica)] = marks;
   return out;
 }
@@ -64,6 +66,10 @@ absl::StatusOr<LogCopy> CopyFromJson(const nlohmann::json& in) {
                .unchecked = MemberOf(in, "unchecked") == true,
                .drained_shards = TextOf(in, "drained_shards")};
   if (MemberOf(in, "committed").is_object()) copy.committed = CursorFromJson(MemberOf(in, "committed"));
+  for (const nlohmann::json& id : MemberOf(in, "members")) {
+    if (id.is_number_unsigned()) copy.members.insert(id.get<uint64_t>());
+  }
+  copy.forgotten = TextsIn(MemberOf(in, "forgotten"));
   for (const auto& place : MemberOf(in, "places").items()) {
     if (uint64_t replica = 0; absl::SimpleAtoi(place.key(), &replica)) copy.places[replica] = TextsIn(place.value());
   }

@@ -54,6 +54,9 @@ struct LogCopy {
   std::string drained_shards = {};  // of a broker: its file of that name
   // By replica: where the data folders are that back up into this target. Earlier versions have not noted it.
   std::map<uint64_t, PlaceMarks> places = {};
+  // The replicas with a vote, and the registries of machines that were replaced. Earlier versions have not noted them.
+  std::set<uint64_t> members = {};
+  std::set<std::string> forgotten = {};
 
   uint64_t Bytes() const;
 };

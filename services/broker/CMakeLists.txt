@@ -18,6 +18,7 @@ fulmar_library(fulmar_broker HOT
     groups/subscription.cc
     groups/waiting_line.cc
     settle/dead_letters.cc
+    settle/waiting_messages.cc
     send/dedup.cc
     delivery/delivery.cc
     delivery/delivery_in_order.cc

@@ -22,6 +22,8 @@ namespace {
 
 constexpr absl::Duration kFirstClaimBackoff = absl::Milliseconds(50);
 constexpr absl::Duration kMaxClaimBackoff = absl::Seconds(1);
+// A shard with 100,000 groups needs two seconds for its longest step.
+constexpr absl::Duration kTimeForStep = absl::Seconds(5);
 constexpr absl::Duration kReadGroupAgainAfter = absl::Milliseconds(100);
 
 // In the copies of one place, as index::MergeChanges() orders them.
@@ -81,6 +83,31 @@ std::vector<index::QueueProgress> LoggedCopiesOf(const ShardState& state, const 
 
 }  // namespace
 
+void ShardImpl::BeginStep(ClaimStep step) {
+  context_.After(kTimeForStep, [this, step, term = context_.term, number = ++claim_steps_] {
+    if (Claims(term) && number == claim_steps_) OnLateStep(step);
+  });
+}
+
+// A call to the offset service fails when its own time is over, and an append when the majority is gone. The claim then
+// begins again. Only the names come without any call that could fail.
+void ShardImpl::OnLateStep(ClaimStep step) {
+  static constexpr const char* kWaitsFor[] = {
+      "its replicas to store its first record",
+      "the offset service to send the progress of its groups",
+      "the offset service to name all topics and groups, because this log was restored",
+      "its replicas and the offset service to store where its groups go on",
+      "its own thread to take up the progress of its groups",
+  };
+  const char* const awaited = kWaitsFor[static_cast<size_t>(step)];
+  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "claim_waits", {{"shard", context_.options.name}, {"for", awaited}});
+  if (phase_ == Phase::kClaiming && (health_.ok() || absl::IsUnavailable(health_)))
+    health_ =
+        errors::HaNotAvailable(absl::StrCat("the leader of shard '", context_.options.name, "' waits for ", awaited));
+  if (step == ClaimStep::kNames) definitions_.names().RepeatCatchUp();
+  BeginStep(step);
+}
+
 void ShardImpl::StartClaiming() {
   phase_ = Phase::kClaiming;
   claim_backoff_ = kFirstClaimBackoff;
@@ -96,6 +123,7 @@ void ShardImpl::StartClaiming() {
 }
 
 void ShardImpl::MakeHandleKey() {
+  BeginStep(ClaimStep::kKey);
   HandleKey key;
   key.id = 1;
   context_.env.random.Fill(key.secret.data(), key.secret.size());
@@ -112,12 +140,14 @@ void ShardImpl::MakeHandleKey() {
 }
 
 void ShardImpl::Claim() {
+  BeginStep(ClaimStep::kProgress);
   context_.env.progress.Claim(
       context_.Self(), context_.term,
       context_.OnShard<absl::StatusOr<std::vector<index::QueueProgress>>>(
           [this, term = context_.term](absl::StatusOr<std::vector<index::QueueProgress>> progress) {
             if (!Claims(term) || !progress.ok()) return OnClaimed(term, std::move(progress));
             if (lacks_names_) return CatchUpAndClaim();
+            BeginStep(ClaimStep::kCheck);
             history_.Check(*std::move(progress), [this, term](auto checked) { OnClaimed(term, std::move(checked)); });
           }));
 }
@@ -125,6 +155,7 @@ void ShardImpl::Claim() {
 // The first claim has given an empty service the format version. Its progress may belong to other groups than those
 // that have their names here.
 void ShardImpl::CatchUpAndClaim() {
+  BeginStep(ClaimStep::kNames);
   definitions_.names().CatchUp([this] {
     lacks_names_ = false;
     Claim();
@@ -144,6 +175,7 @@ void ShardImpl::OnClaimed(Term term, absl::StatusOr<std::vector<index::QueueProg
     if (serves_adopted_) next_reader_ = UINT64_MAX;  // groups must not go on for long without the leader's duties
     return ClaimLater(term);
   }
+  BeginStep(ClaimStep::kAdoption);
   BeginAdoption();
   progress_.UseService();
   next_reader_ = 0;
@@ -314,6 +346,7 @@ void ShardImpl::ClaimLater(Term term) {
 void ShardImpl::PauseUntilClaimed(Phase phase, const absl::Status& why) {
   progress_.CopyAll([this, phase, why] {
     if (phase_ != Phase::kServing) return;
+    ++claim_steps_;  // The last step of the former claim is over.
     NoteReceived();
     own_progress_ = progress_.TakeCopies();
     StepDown(phase, why);

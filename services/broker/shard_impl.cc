@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/retention/inherited_times.h"
+#include "services/broker/state/records.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
@@ -51,7 +52,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       pulls_(context_, consumers_, definitions_, progress_, queue_changes_, delivery_, clients_, moves_, hold_backs_, member_queues_, filters_),
       failed_messages_(context_, definitions_, consumers_),
       remedies_(context_, {consumers_, clients_, queue_changes_, progress_, member_queues_, pulls_, dead_letters_, failed_messages_}),
-      dead_letter_retries_(context_, consumers_, definitions_, progress_, queue_changes_, sender_),
+      dead_letter_retries_(context_, consumers_, definitions_, progress_, queue_changes_, sender_, held_ends_),
       dedup_(context_),
       removals_(context_, consumers_),
       capacity_(context_, consumers_, removals_),
@@ -102,6 +103,7 @@ absl::Status ShardImpl::OpenLog() {
   LoadIndex();
   log::LogOptions options = context_.options.log;
   if (options.shard_name.empty()) options.shard_name = context_.options.name;
+  options.keeps_room_to_clean = true;
   FULMAR_ASSIGN_OR_RETURN(log_, log::ReplicatedLog::Open(std::move(options), context_.env, *this,
                                                          context_.state.damage().ok() ? context_.state.applied() : log::AppliedPoint()));
   context_.log = log_.get();
@@ -194,9 +196,11 @@ void ShardImpl::OnLeader(Term term) {
   context_.leads_since = context_.env.clock.Now();
   context_.imbalance = absl::OkStatus();
   context_.serials = Serials(context_.options.serials_from);
-  // Entries carry times that never go back, and none is older than the messages in it.
-  for (const log::SegmentInfo& segment : log_->Segments()) {
-    context_.last_store_ms = std::max(context_.last_store_ms, absl::ToUnixMillis(segment.last_entry_time));
+  // No entry is older than the messages in it.
+  const absl::Time last_time = log_->Stats().last_time;
+  context_.last_store_ms = absl::ToUnixSeconds(last_time) == context_.options.log.wrong_time ? 0 : absl::ToUnixMillis(last_time);
+  if (context_.last_store_ms == 0 && context_.options.log.wrong_time != 0) {  // Any record takes the log's time back.
+    log_->Append(log::RecordType::kProgressBatch, EncodeProgressBatch({}), log::Durability::kSync, log::AppendClass::kInternal, [](const auto&) {});
   }
   context_.state.ResetProjections();
   consumers_.channel_writes().Clear();
@@ -211,6 +215,7 @@ std::unique_ptr<LeaderDuties> ShardImpl::MakeDuties() {
   ClaimKeeper::Reactions reactions{.refused = [this](const absl::Status& why) { context_.Post([this, why] { OnRefused(why); }); },
                                    .reminded = [this] { progress_.WriteAgain(); },
                                    .new_leader = [this] {
+                                     definitions_.Watch();
                                      progress_.WriteAll();
                                      subscriptions_.Compare();
                                    },

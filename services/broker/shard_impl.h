@@ -188,6 +188,10 @@ class ShardImpl final : public Shard, private log::StateMachine {
   absl::Status TakesUserRecords() const override;
   bool TakesEntries() const override { return !context_.env.kv.overfull(); }
 
+  // The steps of a claim. Each that takes too long says what it waits for.
+  enum class ClaimStep : uint8_t { kKey, kProgress, kNames, kCheck, kAdoption };
+  void BeginStep(ClaimStep step);
+  void OnLateStep(ClaimStep step);
   void StartClaiming();
   void MakeHandleKey();
   void Claim();
@@ -328,6 +332,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   uint64_t waiting_bytes_ = 0;
   uint64_t last_waiting_ = 0;
   absl::Duration claim_backoff_;
+  uint64_t claim_steps_ = 0;     // that have begun
   bool serves_adopted_ = false;  // it is still claiming, but serves the groups whose progress it has adopted
   uint64_t next_reader_ = 0;     // the waiting calls with lower ids need all progress
   absl::btree_set<std::string> groups_read_;  // by themselves, during this claim

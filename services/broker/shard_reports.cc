@@ -365,6 +365,9 @@ void ShardImpl::Status(Done<ShardStatus> done) {
     status.undecided_transactions = context_.state.held().counts().halves;
     status.parked_transactions = context_.state.held().counts().parked;
     status.retention_waits = status.serving && retention_pause_.HoldsBack();
+    constexpr absl::Duration kUsualStepOfClock = absl::Minutes(1);
+    if (status.serving && status.log.last_time > context_.env.clock.Now() + kUsualStepOfClock)
+      status.future_time = absl::ToUnixSeconds(status.log.last_time);
     std::move(done)(std::move(status));
   });
 }

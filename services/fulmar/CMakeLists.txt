@@ -7,8 +7,8 @@ fulmar_library(fulmar_config COLD SRCS config/config.cc config/exec_beside.cc co
 fulmar_library(fulmar_commands COLD EXCEPTIONS
   SRCS commands/backup_choice.cc commands/backup_command.cc commands/backup_place.cc commands/backup_reports.cc commands/check_bucket_command.cc commands/health_command.cc commands/index_command.cc
        commands/leader_question.cc commands/recover_command.cc commands/restore_command.cc commands/restore_space.cc commands/restore_topic_command.cc commands/self_test_command.cc
-       commands/backup_kinship.cc process/place_marks.cc commands/topic_in_backup.cc config/peers.cc main.cc
-  DEPS fulmar_backup fulmar_broker fulmar_classic fulmar_config fulmar_grpc_server fulmar_mirror fulmar_mirror_check fulmar_offset fulmar_stubs fulmar_tier fulmar_version CLI11::CLI11)
+       commands/backup_kinship.cc commands/folder_owner.cc commands/present_members.cc process/place_marks.cc commands/topic_in_backup.cc config/peers.cc main.cc
+  DEPS fulmar_backup fulmar_broker fulmar_classic fulmar_config fulmar_grpc_server fulmar_members fulmar_mirror fulmar_mirror_check fulmar_offset fulmar_stubs fulmar_tier fulmar_version CLI11::CLI11)
 
 # The wiring of the servers; no rule of the system is decided here.
 fulmar_executable(fulmar
@@ -26,4 +26,4 @@ fulmar_executable(fulmar-archive COLD
 
 fulmar_test(fulmar_main_test
   SRCS config/client_memory.cc nodes/nodes.cc nodes/nodes_test.cc config/replicas.cc config/replicas_test.cc nodes/shard_metrics.cc nodes/shard_tier.cc process/watchdog.cc process/watchdog_test.cc
-  DEPS fulmar_tier fulmar_broker fulmar_offset fulmar_registry fulmar_replication fulmar_grpc_server)
+  DEPS fulmar_tier fulmar_broker fulmar_members fulmar_offset fulmar_registry fulmar_replication fulmar_grpc_server)

@@ -19,6 +19,7 @@
 #include "services/fulmar/commands/backup_command.h"
 #include "services/fulmar/commands/backup_reports.h"
 #include "services/fulmar/commands/check_bucket_command.h"
+#include "services/fulmar/commands/folder_owner.h"
 #include "services/fulmar/commands/health_command.h"
 #include "services/fulmar/commands/index_command.h"
 #include "services/fulmar/commands/interruption.h"
@@ -80,7 +81,22 @@ std::unique_ptr<Config> ConfigOf(const RoleArguments& arguments, std::vector<std
 absl::Status LoadWithPeers(Config& config) {
   FULMAR_RETURN_IF_ERROR(config.Load());
   SpreadPeers(config.options());
-  return absl::OkStatus();
+  return WriteAsOwnerOf(config.options().server.data);
+}
+
+// A name service may start later than this server, as after a power failure. Cancelled: the server was told to stop.
+absl::Status AwaitItself(const std::string& role, ProcessOptions& options) {
+  constexpr int kSecondsBetweenNotes = 10;
+  sigset_t signals;
+  sigemptyset(&signals);
+  for (const int each : {SIGTERM, SIGINT}) sigaddset(&signals, each);
+  for (int tries = 0;; ++tries) {
+    absl::Status found = FindItself(role, options);
+    if (!absl::IsUnavailable(found)) return found;
+    if (tries % kSecondsBetweenNotes == 0) std::cerr << "fulmar: waiting, because " << found.message() << "\n";
+    const timespec pause = {.tv_sec = 1, .tv_nsec = 0};
+    if (sigtimedwait(&signals, nullptr, &pause) > 0) return absl::CancelledError();
+  }
 }
 
 // For options that count seconds: "2m" is 120.
@@ -117,10 +133,8 @@ int RunServer(const ProcessOptions& options, absl::FunctionRef<absl::Status()> r
 int RunRoleOf(Role role, const RoleArguments& arguments, std::vector<std::string> flags) {
   const std::unique_ptr<Config> config = ConfigOf(arguments, std::move(flags));
   if (const absl::Status loaded = config->Load(); !loaded.ok()) return Fail(loaded, kUsage);
-  if (role == Role::kStandalone) {
-    SpreadPeers(config->options());
-    if (const absl::Status found = FindOwnPeer(config->options().server); !found.ok()) return Fail(found, kUsage);
-  }
+  if (role == Role::kStandalone) SpreadPeers(config->options());
+  if (const absl::Status found = AwaitItself(NameOf(role), config->options()); !found.ok()) return absl::IsCancelled(found) ? 0 : Fail(found, kUsage);
   const DataDirs dirs(config->options().server.data);
   absl::Status restored;
   if (role == Role::kStandalone || role == Role::kBroker) restored.Update(CheckRestoreHasEnded(dirs.broker_log));
@@ -245,10 +259,9 @@ void AddTimeOption(CLI::App& command, const std::string& name, absl::Time& time,
 int RestoreServerOf(const std::string& role, const RoleArguments& server, std::vector<std::string> flags, const RestoreArguments& arguments) {
   const std::unique_ptr<Config> config = ConfigOf(server, std::move(flags));
   absl::Status loaded = config->Load();
-  if (loaded.ok() && role == "standalone") {
-    SpreadPeers(config->options());
-    loaded = FindOwnPeer(config->options().server);
-  }
+  if (loaded.ok() && role == "standalone") SpreadPeers(config->options());
+  if (loaded.ok()) loaded = FindItself(role, config->options());
+  if (loaded.ok()) loaded = WriteAsOwnerOf(config->options().server.data);
   if (!loaded.ok()) return Fail(loaded, kUsage);
   const absl::Status restored = RestoreServer(role, config->options(), arguments);
   return restored.ok() ? 0 : Fail(restored, kFailed);
@@ -264,7 +277,7 @@ void AddRestoreCommand(CLI::App& app, int& exit_code) {
   AddTimeOption(*restore, "--at", arguments->at, "With ROLE: use no generation after this time, such as 2030-01-31T08:00:00Z");
   restore->add_option("--generation", arguments->generation, "Without ROLE: its number in `fulmar backup list`; the newest by default")->check(CLI::Range(0, 1'000'000'000))->excludes(role);
   restore->add_option("--log", arguments->log, "Restore only this log of a backup that has both")->check(CLI::IsMember({"broker", "offset"}));
-  restore->add_option("--replica", arguments->replica, "The id of the replica that gets the data. By default 1, or with ROLE the lowest in the server's list")->check(CLI::PositiveNumber);
+  restore->add_option("--replica", arguments->replica, "The id of the replica that gets the data. By default 1, or with ROLE the lowest that the backup names")->check(CLI::PositiveNumber);
   restore->add_option("--tier-location", arguments->tier_location, "s3://BUCKET/FOLDER, usually broker.tier.location: put the shard's old segments there instead of on the disk");
   restore->add_flag("--partial", arguments->partial, "Restore what is there although a part is missing for good, with its messages, topics and groups");
   restore->add_flag("--replace", arguments->replace, "Move the logs that the data folder has into its subfolder replaced-TIME");
@@ -280,7 +293,9 @@ void AddRestoreCommand(CLI::App& app, int& exit_code) {
     if (!restore->remaining().empty()) throw CLI::ExtrasError(restore->remaining());
     if (!server->data) throw CLI::RequiredError("--data");
     arguments->data = *server->data;
-    if (const absl::Status restored = Restore(*arguments); !restored.ok()) exit_code = Fail(restored, kFailed);
+    absl::Status restored = WriteAsOwnerOf(arguments->data);
+    if (restored.ok()) restored = Restore(*arguments);
+    if (!restored.ok()) exit_code = Fail(restored, kFailed);
   });
 }
 
@@ -320,7 +335,7 @@ void AddRecoverCommand(CLI::App& app, int& exit_code) {
   recover->callback([&exit_code, recover, server, arguments] {
     const std::unique_ptr<Config> config = ConfigOf(*server, recover->remaining());
     absl::Status loaded = LoadWithPeers(*config);
-    if (loaded.ok() && arguments->role == "standalone") loaded = FindOwnPeer(config->options().server);
+    if (loaded.ok()) loaded = FindItself(arguments->role, config->options());
     if (!loaded.ok()) {
       exit_code = Fail(loaded, kUsage);
     } else if (const absl::Status recovered = Recover(config->options(), *arguments); !recovered.ok()) {

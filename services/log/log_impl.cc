@@ -133,6 +133,8 @@ void LogImpl::AppendRun(const RecordRun& run, Durability durability, AppendClass
   } else if (durability != Durability::kLeaderSync || !has_peers_) {
     durability = Durability::kSync;
   }
+  if (queue_.empty()) queued_of_users_ = 0;
+  if (append_class == AppendClass::kUser) queued_of_users_ += run.body_bytes;
   queue_.Add(run, durability, std::move(done));
   pending_bytes_ += PayloadBytesOf(run);
   // Posted, so that everything that already waits in the shard's queue gets into the same entry.
@@ -183,11 +185,16 @@ void LogImpl::Pump() {
 void LogImpl::ProposeNext() {
   if (queue_.empty() || job_under_way_ || !jobs_.empty() || !Announced()) return;
   const uint32_t payload_bytes = queue_.front().payload_bytes;
+  // Sends that were taken before the disk was full must not use up the room for cleaning.
+  const bool is_flood = options_.keeps_room_to_clean && std::cmp_greater(queued_of_users_, options_.segment_bytes / 4);
   // Growing a file while stopping is slow but possible.
-  if (space_.exhausted() && !FitsReserve(kFrameHeaderBytes + payload_bytes) && !stopping_)
+  if (space_.exhausted() && (is_flood || !FitsReserve(kFrameHeaderBytes + payload_bytes)) && !stopping_)
     return FailQueue(errors::TooManyRequests(absl::StrCat("no disk space for shard '", options_.shard_name, "'")));
   if (!segments_.FitsOpen(kFrameHeaderBytes + payload_bytes) && !segments_.open().empty && !space_.has_spare() && !stopping_)
     return;  // the spare is on its way
+  // This is the term's first record, so times still never fall within a term (replicas/contradictions.h).
+  if (options_.wrong_time != 0 && last_time_ms_ / 1000 == options_.wrong_time && timed_term_ != announced_term_) last_time_ms_ = 0;
+  timed_term_ = announced_term_;
   last_time_ms_ = std::max(last_time_ms_, absl::ToUnixMillis(env_.clock.Now()));
   // Entries that were cut for their work (format/apply_work.h) share one write and one sync.
   for (uint64_t frame_bytes = kFrameHeaderBytes + payload_bytes;;) {
@@ -309,7 +316,7 @@ void LogImpl::LayOut(const RaftReady& ready, Job& job) {
     end_ = entry.end();
     last_index_ = entry.index;
     last_term_ = entry.term;
-    last_time_ms_ = std::max(last_time_ms_, entry.time_ms);
+    last_time_ms_ = entry.time_ms;
     segments_.Extend(end_, entry.time_ms);
     appended_records_ += entry.record_count;
     appended_bytes_ += kFrameHeaderBytes + entry.payload_bytes;
@@ -521,6 +528,7 @@ void LogImpl::RemoveSegmentsBelow(LogPosition position) {
   // Whatever the caller believes: what is not applied is still needed, and a segment stays until its successor is durable.
   // That one is known here as soon as it was laid out, while its roll may yet fail.
   space_.Recycle(segments_.RemoveBelow(std::min({position, next_apply_.position, LogPosition{durable_end_.value - 1}})));
+  if (Announced() && has_peers_) begins_.Add({segments_.oldest().header.base, LastApplied()});
 }
 
 // ---------------------------------------------------------------- life
@@ -529,7 +537,7 @@ void LogImpl::Tick() {
   tick_timer_ = env_.shard.After(options_.tick_interval, Guarded([this] { Tick(); }));
   core_->Tick();
   LogWarnings();
-  disks_.Tick(space_.exhausted() || !machine_.TakesUserRecords().ok());
+  disks_.Tick(space_.exhausted() || !machine_.TakesUserRecords().ok(), space_.KeptToClean());
   if (has_peers_ && role_ == RaftRole::kLeader) stalled_.Tick(core_->Peers(), committed_);
   else stalled_.Clear();
   WeighDisks();
@@ -638,6 +646,8 @@ LogStats LogImpl::Stats() const {
   stats.appended_records = appended_records_;
   stats.appended_bytes = appended_bytes_;
   stats.syncs = syncs_;
+  stats.last_time = absl::FromUnixMillis(last_time_ms_);
+  stats.room_bytes = space_.Room();
   stats.space_exhausted = space_.exhausted();
   stats.space = space_.exhausted() ? errors::TooManyRequests(absl::StrCat("no disk space in ", options_.dir, " for shard '", options_.shard_name, "'")) : disks_.watermark();
   stats.space.Update(others_full_);

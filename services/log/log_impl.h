@@ -20,6 +20,7 @@
 #include "services/log/raft/stalled_peers.h"
 #include "services/log/replicas/commit_note.h"
 #include "services/log/replicas/log_replacer.h"
+#include "services/log/replicas/past_begins.h"
 #include "services/log/replicas/replica_disks.h"
 #include "services/log/replicas/replica_formats.h"
 #include "services/log/replicas/segment_intake.h"
@@ -140,6 +141,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void NoteCommit();
   void OnCommitNoted();
   const Entry* FindToSend(LogIndex index) const;
+  PastBegins::Begin BeginFor(uint64_t follower) const;
   void LinkToPrevious(ReplicaMessage& message) const;
 
   // --- The writer.
@@ -191,6 +193,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   LogIndex last_index_;
   Term last_term_;
   int64_t last_time_ms_;
+  std::optional<Term> timed_term_;  // in which this replica last gave a record its time
   LogPosition durable_end_;
   LogIndex durable_index_;
   std::deque<EntryMeta> tail_;  // the last committed entry, and those behind it, which may turn out void; without payloads
@@ -219,6 +222,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   int64_t before_laggards_ms_ = 0;               // the time of the entry before those
   LogPosition leader_begin_;                     // nobody needs what lies before, once this is applied:
   LogIndex leader_begin_since_;
+  PastBegins begins_;                            // of this leader
   LogIndex leader_applied_;        // as a leader said last
   LogPosition followed_begin_;                   // and up to here it is gone here, too, but for the segment that reaches behind it
   struct Change {
@@ -244,6 +248,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   AppendQueue queue_;
   std::deque<Batch> proposed_;  // by index
   uint64_t pending_bytes_ = 0;  // of records not answered for good
+  uint64_t queued_of_users_ = 0;  // bytes, since the queue was last empty
 
   // The writer.
   std::deque<Job> jobs_;

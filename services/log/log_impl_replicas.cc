@@ -66,6 +66,15 @@ void LogImpl::LinkToPrevious(ReplicaMessage& message) const {
   if (!read_for_laggards_.empty() && read_for_laggards_.front().index == first) LinkFirstEntry(before_laggards_ms_, message);
 }
 
+PastBegins::Begin LogImpl::BeginFor(uint64_t follower) const {
+  const PastBegins::Begin present{segments_.oldest().header.base, LastApplied()};
+  if (!disks_.Of(follower).full) return present;
+  for (const RaftPeer& peer : core_->Peers()) {
+    if (peer.id == follower && peer.matched < present.since) return begins_.ReachedWith(peer.matched).value_or(present);
+  }
+  return present;
+}
+
 void LogImpl::Send(const RaftMessage& message) {
   if (env_.transport == nullptr) return;
   ReplicaMessage out{.to = message.to, .in_order = message.in_order, .raft = message.bytes};
@@ -81,8 +90,9 @@ void LogImpl::Send(const RaftMessage& message) {
   out.store_format = machine_.NewestStoreFormat();
   if (Announced()) {
     out.older_replica = formats_.FollowerOlderThan(out.store_format, state_);
-    out.log_begin = segments_.oldest().header.base;
-    out.log_begin_since = LastApplied();
+    const PastBegins::Begin begin = BeginFor(message.to);
+    out.log_begin = begin.position;
+    out.log_begin_since = begin.since;
   }
   if (message.snapshot_index.value != 0 && SharesFarSegments()) out.offered_with_far = LastApplied();
   if (role_ != RaftRole::kLeader) out.disk = disks_.own();
@@ -158,7 +168,8 @@ void LogImpl::Step(ReplicaMessage message) {
     leader_applied_ = std::max(leader_applied_, message.log_begin_since);
     for (size_t i = 0; i < refs.size(); ++i)
       incoming_[{refs[i].index.value, refs[i].term.value}] = {std::move(message.payloads[i].bytes), message.payloads[i].position, records[i]};
-    if (message.log_begin > leader_begin_) {
+    // An earlier step replaces one that this replica has no room to reach.
+    if (message.log_begin > leader_begin_ || (message.log_begin > followed_begin_ && message.log_begin_since < leader_begin_since_)) {
       leader_begin_ = message.log_begin;
       leader_begin_since_ = message.log_begin_since;
     }
@@ -343,7 +354,7 @@ void LogImpl::OnReplaced(const BeginOffer& offer, absl::Status status) {
   end_ = durable_end_ = state_.committed_end = replaced_at_.position;
   last_index_ = durable_index_ = committed_ = forgotten_ = state_.committed = before;
   last_term_ = replaced_at_.term;
-  last_time_ms_ = std::max(last_time_ms_, replaced_at_.time_ms);
+  last_time_ms_ = replaced_at_.time_ms;
   store_intake_.Drop();  // ApplyFromBegin()
   due_ = tail_.front();
   start_ = offer.start;

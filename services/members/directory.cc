@@ -48,22 +48,44 @@ void StoreLog(const std::set<std::string>& configured, const Addresses& addresse
   for (const auto& [id, address] : addresses) AddMember(*log.mutable_replicas(), id, address);
 }
 
+v1::Stored Parsed(const std::string& text) {
+  google::protobuf::TextFormat::Parser parser;
+  parser.AllowUnknownField(true);
+  v1::Stored stored;
+  return parser.ParseFromString(text, &stored) ? stored : v1::Stored();
+}
+
+std::string Printed(const v1::Stored& stored) {
+  std::string text;
+  google::protobuf::TextFormat::PrintToString(stored, &text);
+  return text;
+}
+
+std::string HostOf(const std::string& address) { return address.substr(0, address.rfind(':')); }
+
 }  // namespace
 
 // ---------------------------------------------------------------- what is stored
 
+std::set<std::string> ForgottenIn(const std::string& stored) { return SetOf(Parsed(stored).forgotten_registries()); }
+
+std::string TextOfForgotten(const std::set<std::string>& forgotten) {
+  v1::Stored stored;
+  stored.mutable_forgotten_registries()->Assign(forgotten.begin(), forgotten.end());
+  return Printed(stored);
+}
+
 Directory::Directory(Options options, const std::string& stored) : options_(std::move(options)) {
-  google::protobuf::TextFormat::Parser parser;
-  parser.AllowUnknownField(true);
-  v1::Stored parsed;
-  Load(parser.ParseFromString(stored, &parsed) ? parsed : v1::Stored());
+  Load(Parsed(stored));
 }
 
 // Whoever changes a list wants to begin there. A copy of the folder must not lead back to its original.
 void Directory::Load(const v1::Stored& stored) {
   const bool has_same_replicas = SetOf(stored.own().configured()) == ListOf(options_.replicas);
   own_ = {options_.self.replica(), options_.replicas, has_same_replicas ? AddressesIn(stored.own()) : Addresses()};
-  if (SetOf(stored.offset().configured()) != SetOf(options_.offset_endpoints)) return;
+  const bool has_same_offset = SetOf(stored.offset().configured()) == SetOf(options_.offset_endpoints);
+  if (has_same_offset || !stored.has_own()) forgotten_registries_ = SetOf(stored.forgotten_registries());
+  if (!has_same_offset) return;
   cluster_ = stored.cluster();
   proposed_cluster_ = stored.proposed_cluster();
   offset_ = {0, {}, AddressesIn(stored.offset())};
@@ -71,7 +93,6 @@ void Directory::Load(const v1::Stored& stored) {
   for (const auto& [id, address] : offset_.all()) members.insert(id);
   offset_.SetMembers(std::move(members));
   learnt_registries_ = SetOf(stored.registries());
-  forgotten_registries_ = SetOf(stored.forgotten_registries());
 }
 
 std::string Directory::Text() const {
@@ -84,9 +105,7 @@ std::string Directory::Text() const {
     for (const std::string& address : learnt_registries_) stored.add_registries(address);
   }
   for (const std::string& address : forgotten_registries_) stored.add_forgotten_registries(address);
-  std::string text;
-  google::protobuf::TextFormat::PrintToString(stored, &text);
-  return text;
+  return Printed(stored);
 }
 
 // ---------------------------------------------------------------- who is who
@@ -233,6 +252,10 @@ void Directory::Take(Answers answers, uint64_t random) {
   answers_ = std::move(answers);
   role() == v1::ROLE_OFFSET ? AgreeOnCluster(random) : FollowOffsetService();
   const Answers of_own_role = AnswersOf(role());
+  // The list still names a machine that was replaced, and an empty or restored folder has never seen it as a member.
+  for (const auto& [id, address] : options_.replicas) {
+    if (std::ranges::count(forgotten_registries_, HostOf(address), HostOf) > 0) own_.DoNotExpect(id);
+  }
   own_.Take(of_own_role, [this](const v1::Card& card) { return IsOwnReplica(card); });
   if (role() != v1::ROLE_REGISTRY) TakeRegistries();
   std::map<std::string, int> useless;

@@ -15,6 +15,12 @@ namespace fulmar::members {
 
 inline constexpr char kOffsetLog[] = "offset";  // Its name among replicas, for which brokers use that of their shard.
 
+inline std::string StoredPath(const std::string& log_dir) { return log_dir + "/members"; }
+// The registries in a stored text that are gone for good, with their machines.
+std::set<std::string> ForgottenIn(const std::string& stored);
+// The text with which a restored replica begins. It knows nothing else, so that a copy does not find its original.
+std::string TextOfForgotten(const std::set<std::string>& forgotten);
+
 // What one process knows about the others of its cluster. It learns in rounds: its owner sends card() to each address
 // of ToAsk(), and gives the answers to Take(). README.md has the rules.
 // Threads: one at a time. Crash: the owner stores Text() after each round, and gives it to the constructor.
@@ -68,6 +74,8 @@ class Directory {
   // In the last round.
   bool HasAnswered(const std::string& address) const;
   bool IsConfiguredRegistry(const std::string& address) const;
+  // Whether the card is that of a replica of the own log, which may be this process.
+  bool IsOwnReplica(const v1::Card& card) const;
   // Why the process at this address has been of no use for some rounds; empty if it is of use.
   std::string ProblemWith(const std::string& address) const;
 
@@ -80,7 +88,6 @@ class Directory {
   // Those of the last round, with the cards that CardAt() gives.
   Answers AnswersOf(v1::Role wanted) const;
   bool IsOfCluster(const v1::Card& card) const { return cluster_ != 0 && card.cluster() == cluster_; }
-  bool IsOwnReplica(const v1::Card& card) const;
   bool IsOffsetReplica(const v1::Card& card) const { return card.role() == v1::ROLE_OFFSET && IsOfCluster(card); }
   bool IsStranger(const v1::Card& card) const;
   // The identity that most replicas of the offset service at these addresses have; 0: none has one.

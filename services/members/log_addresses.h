@@ -40,6 +40,9 @@ class LogAddresses {
   const std::set<uint64_t>& members() const { return members_; }
   void SetMembers(std::set<uint64_t> members);
 
+  // Nobody misses this configured replica, unless it is a member.
+  void DoNotExpect(uint64_t id) { expected_.erase(id); }
+
   // A replica has called, and has said where it is.
   void Hear(const v1::Card& caller);
   // A registry has said where the replicas are. Programs of earlier versions are found only in this way.

@@ -92,7 +92,7 @@ class OffsetClient::Calls {
     });
   }
 
-  std::shared_ptr<common::RpcClient> ForWatch() { return replicas_->NextReplica(); }
+  std::shared_ptr<common::RpcClient> ForWatch(size_t tries) { return replicas_->ReplicaFor(tries); }
   void Close() { replicas_->Close(); }
 
  private:
@@ -535,12 +535,13 @@ class OffsetClient::RemoteWatch : public std::enable_shared_from_this<OffsetClie
   std::shared_ptr<common::ClientStreamCall> stream_ ABSL_GUARDED_BY(mutex_);  // the one that is open
   absl::Duration backoff_ ABSL_GUARDED_BY(mutex_);
   const uint64_t version_;
+  size_t tries_ = 0;  // Only one stream is opened at a time.
   absl::AnyInvocable<void(DefinitionEvent)> on_event_ ABSL_GUARDED_BY(event_mutex_);
 };
 
 class OffsetClient::RemoteWatch::Stream final : public common::ClientStream<v1::WatchDefinitionsRequest, v1::WatchDefinitionsResponse> {
  public:
-  explicit Stream(std::shared_ptr<RemoteWatch> watch) : ClientStream(*watch->calls_->ForWatch(), "WatchDefinitions"), watch_(std::move(watch)) {}
+  explicit Stream(std::shared_ptr<RemoteWatch> watch) : ClientStream(*watch->calls_->ForWatch(watch->tries_++), "WatchDefinitions"), watch_(std::move(watch)) {}
 
  private:
   void OnHeaders() override { watch_->OnConnected(); }

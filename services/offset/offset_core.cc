@@ -157,14 +157,12 @@ void OffsetCore::OnFollower(Term term) {
 void OffsetCore::OnFault(const absl::Status& why) {
   kShardThread.AssertHeld(env_.shard);
   SetPhase(Phase::kBroken, Annotate(why, "the offset service is broken"));
-  if (when_broken_) when_broken_();
 }
 
-void OffsetCore::WhenBroken(std::function<void()> broken) {
-  env_.shard.Post([this, broken = std::move(broken)]() mutable {
+void OffsetCore::WatchOnlyAtLeader(std::function<void()> end_watches) {
+  env_.shard.Post([this, end_watches = std::move(end_watches)]() mutable {
     kShardThread.AssertHeld(env_.shard);
-    when_broken_ = std::move(broken);
-    if (phase_ == Phase::kBroken) when_broken_();
+    end_watches_ = std::move(end_watches);
   });
 }
 
@@ -275,6 +273,7 @@ void OffsetCore::SetPhase(Phase phase, absl::Status refusal) {
   if (phase_ == Phase::kLeading && !log_->HoldsLease()) return;  // OnLease() follows
   RunWaiting();
   if (phase_ == Phase::kLeading) return;
+  if (end_watches_) end_watches_();
   ResumeWaitingForShards();
   for (DefinitionRequest& request : std::exchange(definition_requests_, {})) std::move(request.finish)(refusal_);
   EndCompaction();

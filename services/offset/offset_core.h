@@ -97,8 +97,10 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void GetStatus(absl::AnyInvocable<void(OffsetStatus) &&> done);
   // The cluster's, as far as this replica has applied its log. 0: the service is new, and no shard has come yet. Any thread.
   uint32_t format_version() const { return format_version_; }
-  // `broken` runs on the shard executor when this replica can do nothing until it is restarted: its watchers hear of no change any more.
-  void WhenBroken(std::function<void()> broken);
+  // For watchers that can go to another replica. Only the leader is sure to have every change: a follower may be empty or cut off, and a copy of
+  // the leader's index replaces its state without an event. So `end_watches` runs, on the shard executor, when this replica stops leading, and
+  // instead of the first events of a watch that begins while it does not lead.
+  void WatchOnlyAtLeader(std::function<void()> end_watches);
 
   // ProgressStore. Write drops entries of groups and topics that are not defined (any more): nothing would ever remove them.
   void Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
@@ -328,7 +330,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
 
   Phase phase_ ABSL_GUARDED_BY(common::kShardThread) = Phase::kStarting;
   absl::Status refusal_ ABSL_GUARDED_BY(common::kShardThread);  // what requests get unless starting or leading
-  std::function<void()> when_broken_ ABSL_GUARDED_BY(common::kShardThread);
+  std::function<void()> end_watches_ ABSL_GUARDED_BY(common::kShardThread);
   std::vector<WithStatus> waiting_for_leader_ ABSL_GUARDED_BY(common::kShardThread);
   size_t appends_ ABSL_GUARDED_BY(common::kShardThread) = 0;  // on their way
 

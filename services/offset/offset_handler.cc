@@ -191,7 +191,7 @@ OffsetHandler::OffsetHandler(index::ProgressStore& progress, index::DefinitionSt
 }
 
 OffsetHandler::OffsetHandler(OffsetCore& core) : OffsetHandler(core, core) {
-  core.WhenBroken([watches = watches_] { watches->CancelAll(); });
+  core.WatchOnlyAtLeader([watches = watches_] { watches->CancelOpen(); });
 }
 
 // --- Progress.

@@ -17,7 +17,7 @@ namespace fulmar::offset {
 class OffsetHandler final : public common::RpcService {
  public:
   OffsetHandler(index::ProgressStore& progress, index::DefinitionStore& definitions);
-  // Ends the watches also when the core is broken: watchers go to another replica.
+  // Ends the watches while the core does not lead: watchers go to another replica.
   explicit OffsetHandler(OffsetCore& core);
   // Ends the watches, which would keep a server from shutting down. Watchers come again when there is a server again.
   void Stop() { watches_->CancelAll(); }

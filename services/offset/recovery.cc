@@ -93,10 +93,14 @@ std::vector<std::string> Recovery::Awaited() const {
 absl::Status Recovery::CheckMayChange() const {
   const std::vector<std::string> awaited = Awaited();
   if (awaited.empty()) return absl::OkStatus();
+  const std::string advice =
+      last_calls_.contains(awaited.front())
+          ? "Try again in a few seconds. If it lasts, see `fulmarctl cluster status`"
+          : absl::StrCat("Try again when the shard runs. If it is gone for good, run `fulmarctl shard accept-loss ",
+                         awaited.front(), "`");
   return errors::TooManyRequests(absl::StrCat(
       "topics and groups cannot be changed while the offset service is recovering: it has lost data, and shard '",
-      absl::StrJoin(awaited, "', '"), "' has not reported what it knows. Try again when the shard runs. If it is gone ",
-      "for good, run `fulmarctl shard accept-loss ", awaited.front(), "`"));
+      absl::StrJoin(awaited, "', '"), "' has not reported what it knows. ", advice));
 }
 
 void Recovery::Await(const std::vector<std::string>& shards) {

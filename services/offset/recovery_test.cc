@@ -90,11 +90,13 @@ TEST_F(RecoveryTest, ARestoredServiceChangesNothingUntilEveryShardHasReported) {
   StartCluster();
   Recover();
   Report(a_, 2);
+  const auto names_the_way_out = AllOf(HasSubstr("shard 'b'"), HasSubstr("fulmarctl shard accept-loss b"));
+  EXPECT_THAT(std::string(node_.EnsureTopic("new").status().message()), names_the_way_out);
   ASSERT_TRUE(node_.Claim(b_, 2).ok());  // which is no report yet
 
   EXPECT_THAT(node_.Status().awaited_shards, ElementsAre("b"));
-  const auto names_the_way_out = AllOf(HasSubstr("shard 'b'"), HasSubstr("fulmarctl shard accept-loss b"));
-  EXPECT_THAT(std::string(node_.EnsureTopic("new").status().message()), names_the_way_out);
+  const auto asks_for_patience = AllOf(HasSubstr("shard 'b'"), testing::Not(HasSubstr("accept-loss")));
+  EXPECT_THAT(std::string(node_.EnsureTopic("new").status().message()), asks_for_patience);
   EXPECT_TRUE(absl::IsResourceExhausted(node_.EnsureGroup("new").status()));
   EXPECT_TRUE(absl::IsResourceExhausted(node_.UpdateTopic({.name = "t", .queues = 8}).status()));
   EXPECT_TRUE(absl::IsResourceExhausted(node_.DeleteTopic("t")));

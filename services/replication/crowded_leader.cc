@@ -18,6 +18,8 @@ bool HasRoom(const log::DiskReport& disk, uint64_t bytes) {
 
 uint64_t RoomierLeader(const log::ReplicaGroup& group, uint64_t needed_bytes) {
   if (group.leader != group.own || group.changing) return 0;
+  for (const log::ReplicaState& replica : group.replicas)
+    needed_bytes += replica.disk.kept_bytes;  // only its own says it
   size_t voters = 0, roomy = 0;
   const log::ReplicaState* best = nullptr;
   for (const log::ReplicaState& replica : group.replicas) {
@@ -31,6 +33,16 @@ uint64_t RoomierLeader(const log::ReplicaGroup& group, uint64_t needed_bytes) {
     }
   }
   return best != nullptr && 2 * roomy > voters ? best->id : 0;
+}
+
+uint64_t OtherLeader(const log::ReplicaGroup& group) {
+  if (group.leader != group.own || group.changing) return 0;
+  const log::ReplicaState* best = nullptr;
+  for (const log::ReplicaState& replica : group.replicas) {
+    if (replica.id == group.own || !replica.voter || !replica.active || replica.disk.full) continue;
+    if (best == nullptr || best->matched < replica.matched) best = &replica;
+  }
+  return best == nullptr ? 0 : best->id;
 }
 
 void CrowdedLeader::Stop() {
@@ -48,6 +60,13 @@ void CrowdedLeader::Look() {
 }
 
 void CrowdedLeader::Seen(const log::ReplicaGroup& group) {
+  if (const uint64_t other = is_clock_wrong_() ? OtherLeader(group) : 0; other != 0) {
+    own_.TransferLeader(other, [self = shared_from_this(), other](const absl::Status& status) {
+      FULMAR_LOG(kWarn, "leader_has_wrong_clock",
+                 {{"log", self->log_name_}, {"hands_over_to", other}, {"result", status}});
+    });
+    return LookAfter(kBetweenHandovers);
+  }
   const uint64_t next = RoomierLeader(group, needed_bytes_);
   if (next == 0) return LookAfter(kLookAtDisksEvery);
   own_.TransferLeader(next, [self = shared_from_this(), next](const absl::Status& status) {

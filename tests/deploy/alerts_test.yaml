@@ -187,6 +187,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="FulmarRetentionWaits",job="a"}', value: 1}
 
+  - name: a clock that is ahead or behind is named, unless it is set at once
+    interval: 30s
+    input_series:
+      - {series: 'fulmar_clock_ahead_seconds{instance="ahead"}', values: '3600x10'}
+      - {series: 'fulmar_clock_ahead_seconds{instance="behind"}', values: '-60x10'}
+      - {series: 'fulmar_clock_ahead_seconds{instance="set"}', values: '60 0x9'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertstate="firing", alertname="FulmarClockDiffers"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{instance="ahead"}', value: 1}
+          - {labels: '{instance="behind"}', value: 1}
+
   - name: a zone with most replicas of a shard is named, and so is an issuer that is away
     interval: 1m
     input_series:

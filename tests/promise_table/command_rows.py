@@ -26,7 +26,13 @@ WITHOUT_CONSUMERS = {
     "It decides only when the filters of departed consumers end": ["subscription update"],
     "It changes what is stored, not what is delivered": ["cluster finalize", "cluster resume-retention"],
     "It ends a notice or a wait after a loss of data, and changes no delivery": ["shard accept-loss"],
-    "They concern only what is deleted already": ["topic deleted", "topic purge", "group deleted", "group purge"],
+    "They concern only what is deleted already": [
+        "topic deleted",
+        "topic merge",
+        "topic purge",
+        "group deleted",
+        "group purge",
+    ],
     "They only read": [
         "topic list",
         "topic describe",

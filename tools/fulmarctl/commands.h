@@ -37,6 +37,7 @@ Arguments& Runs(CLI::App& command, Invocation& invocation, absl::Status (*run)(S
 void AddTopicCommands(CLI::App& app, Invocation& invocation);
 void AddGroupCommands(CLI::App& app, Invocation& invocation);
 void AddDeleteCommands(CLI::App& app, Invocation& invocation);  // after the commands for topics and groups
+void AddMergeCommand(CLI::App& topic, Invocation& invocation);
 void AddSubscriptionCommands(CLI::App& app, Invocation& invocation);
 void AddDeliveryCommands(CLI::App& app, Invocation& invocation);  // after the commands for groups
 void AddChannelCommands(CLI::App& app, Invocation& invocation);

@@ -136,6 +136,8 @@ absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool j
     std::cerr << "warning: the other " << arguments.kind
               << " of that name is set aside with its data. To get at that, run: fulmarctl " << arguments.kind
               << " undelete " << name << " --id " << one.id() << " --as " << name << "-" << one.id() << "\n";
+    if (!arguments.is_group())
+      std::cerr << "To give its waiting messages to this topic instead, run: fulmarctl topic merge " << name << "\n";
   }
   return absl::OkStatus();
 }
@@ -198,6 +200,7 @@ void AddDeleteCommands(CLI::App& app, Invocation& invocation) {
        .data = "its progress and retries",
        .force = "Delete it even if its clients are connected. They would create it again and get all messages again",
        .replaced = "is deleted"});
+  AddMergeCommand(*app.get_subcommand("topic"), invocation);
 }
 
 }  // namespace fulmar::ctl

@@ -323,6 +323,15 @@ groups:
           description: >-
             After a restore, a shard keeps all messages until an operator agrees, so its disk fills up. Let the consumers catch up or raise the
             limits, and then run `fulmarctl cluster resume-retention` (docs/restore.md#after-a-restore).
+      - alert: FulmarClockDiffers
+        expr: abs(fulmar_clock_ahead_seconds) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from those of the other replicas"
+          description: >-
+            This replica uses the time of the others, and does not lead while one of them can. A second wrong clock could not be outvoted. Set that
+            machine's clock, and keep it synchronised (docs/repair.md#a-wrong-clock).
       - alert: FulmarSendsRefused
         expr: sum by (instance) (rate(fulmar_broker_sends_refused_total[5m])) > 0
         for: 5m

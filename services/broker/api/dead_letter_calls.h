@@ -25,6 +25,16 @@ struct LetterPlace {
 struct LettersOf {
   std::string group;
   std::string progress_group;  // what this group is done with in the dead-letter topic was sent again
+  // For a redrive of the messages that wait in an ordinary topic, instead of the group's dead letters.
+  struct Source {
+    std::string topic;
+    std::vector<std::string> groups;  // a message is left out if there are some, and all of them have finished it
+    bool is_delayed = false;          // its timers; the offset of a LetterPlace is then the id of one
+  };
+  std::optional<Source> source = std::nullopt;
+
+  std::string topic() const { return source ? source->topic : index::DeadLetterTopicOf(group); }
+  bool are_timers() const { return source && source->is_delayed; }
 };
 
 // Where a run of several batches goes on.

@@ -249,6 +249,7 @@ struct ShardStatus {
   int64_t topics = 0, groups = 0, queues = 0, parked_receives = 0, in_flight = 0, clients = 0;
   int64_t undecided_transactions = 0, parked_transactions = 0;
   bool retention_waits = false;  // it is paused since a restore, and would have removed something
+  int64_t future_time = 0;       // of its log, in seconds since 1970, if that is far ahead of the clock
 };
 
 struct ShardOptions;  // shard_options.h

@@ -44,6 +44,8 @@ class AutoCreate {
 
   // Follows the definitions from now on. The copies of this shard serve meanwhile.
   void Start();
+  // Begins the watch anew, at the present leader of the offset service. The former one may stand still without ending it.
+  void Watch();
   void Stop(const absl::Status& why);
   NameChanges& names() { return names_; }
 
@@ -103,7 +105,6 @@ class AutoCreate {
   void OnGroup(const std::string& name, bool made, absl::StatusOr<index::GroupDefinition> group);
   void AnswerTopic(const std::string& name, const absl::Status& status);
   void AnswerGroup(const std::string& name, const absl::Status& status);
-  void Watch();
   void OnEvent(index::DefinitionEvent event);
   void OnNamedEvent(index::DefinitionEvent event);
   // Copies the topic or group that an answer of the authority has brought.

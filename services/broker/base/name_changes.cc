@@ -188,22 +188,28 @@ bool NameChanges::MustCatchUp() const {
 
 void NameChanges::CatchUp(absl::AnyInvocable<void() &&> done) {
   Start();
-  const auto at_end = [this, done = std::make_shared<decltype(done)>(std::move(done))](
-                          const absl::StatusOr<index::DefinitionEvent*>& event) {
-    if (!event.ok() || *event == nullptr || (*event)->kind != index::DefinitionEvent::kAllNamed ||
-        catching_up_ == nullptr)
-      return;
-    catching_up_.reset();
-    // If the log refuses the note, the next leader catches up again.
-    context_.log->Append(log::RecordType::kProgressBatch,
-                         EncodeProgressBatch({index::Encode(index::NamesNote(context_.term))}), log::Durability::kSync,
-                         log::AppendClass::kInternal, [](const auto&) {});
-    std::move (*done)();
+  caught_up_ = std::move(done);
+  RepeatCatchUp();
+}
+
+void NameChanges::RepeatCatchUp() {
+  if (catching_up_ != nullptr && !waiting_.empty()) return;
+  const auto at_end = [this](const absl::StatusOr<index::DefinitionEvent*>& event) {
+    if (event.ok() && *event != nullptr && (*event)->kind == index::DefinitionEvent::kAllNamed) OnAllNamed();
   };
   const auto hear = [this, at_end](index::DefinitionEvent event) {
     if (catching_up_ != nullptr) Follow(std::move(event), at_end);
   };
   catching_up_ = context_.env.definitions.WatchDefinitions(0, life_.OnShardRepeatedly<index::DefinitionEvent>(hear));
+}
+
+void NameChanges::OnAllNamed() {
+  if (std::exchange(catching_up_, nullptr) == nullptr) return;
+  // If the log refuses the note, the next leader catches up again.
+  context_.log->Append(log::RecordType::kProgressBatch,
+                       EncodeProgressBatch({index::Encode(index::NamesNote(context_.term))}), log::Durability::kSync,
+                       log::AppendClass::kInternal, [](const auto&) {});
+  std::exchange(caught_up_, nullptr)();
 }
 
 }  // namespace fulmar::broker

@@ -50,6 +50,8 @@ class NameChanges {
   // nobody until CatchUp() has called `done`. Stop() ends that without a call.
   bool MustCatchUp() const;
   void CatchUp(absl::AnyInvocable<void() &&> done);
+  // Asks for the names again, unless some are still being followed.
+  void RepeatCatchUp();
 
  private:
   struct Changing {
@@ -74,6 +76,7 @@ class NameChanges {
               const std::optional<index::Deleted>& deleted);
   void OnRefused(const absl::Status& why);
   void Finish(absl::StatusOr<Next> next);
+  void OnAllNamed();
 
   ShardContext& context_;
   absl::AnyInvocable<bool()> is_copying_;
@@ -83,6 +86,7 @@ class NameChanges {
   bool has_heard_format_ = false;  // It may not be applied yet.
   absl::Time follows_since_;
   std::unique_ptr<index::DefinitionStore::Watch> catching_up_;
+  absl::AnyInvocable<void() &&> caught_up_;
   Lifetime life_{context_.env.shard};
 };
 

@@ -43,7 +43,9 @@ void Carrier::Step(const absl::Status& last) {
     if (context_.state.FindQueue(id) == nullptr || task_.doomed.value == 0) return begin(0);
     return topics_.FindKept(id, life_.Bind(begin));
   }
-  const absl::StatusOr<QueueWalk::Step> step = walk_.NextToRead(context_.state, task_.end);
+  // A step that does not fit into the open segment leaves the rest of that unused, which a full disk cannot afford.
+  const int64_t bytes = context_.log->Stats().space.ok() ? INT64_MAX : context_.options.log.segment_bytes / 64;
+  const absl::StatusOr<QueueWalk::Step> step = walk_.NextToRead(context_.state, task_.end, bytes);
   if (!step.ok()) return ThenStep()(step.status());
   ReadMessages(context_, *step, life_.Bind([this, queue = step->queue](std::vector<WalkedMessage> messages) {
     Append(queue, std::move(messages));

@@ -13,8 +13,8 @@ absl::StatusOr<QueueWalk::Step> QueueWalk::Next(ShardState& state) {
   return Take(state, 1024, UINT64_MAX, {INT64_MAX});
 }
 
-absl::StatusOr<QueueWalk::Step> QueueWalk::NextToRead(ShardState& state, LogPosition end) {
-  return Take(state, 256, 4 << 20, end);
+absl::StatusOr<QueueWalk::Step> QueueWalk::NextToRead(ShardState& state, LogPosition end, int64_t bytes) {
+  return Take(state, 256, static_cast<uint64_t>(std::min<int64_t>(bytes, 4 << 20)), end);
 }
 
 absl::StatusOr<QueueWalk::Step> QueueWalk::Take(ShardState& state, size_t messages, uint64_t bytes, LogPosition end) {

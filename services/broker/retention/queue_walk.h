@@ -32,7 +32,8 @@ class QueueWalk {
   // Up to 1,024 entries of one queue.
   absl::StatusOr<Step> Next(ShardState& state);
   // No more than ReadMessages() should get: 256 messages or 4 MiB, of those whose record lies below `end`.
-  absl::StatusOr<Step> NextToRead(ShardState& state, LogPosition end = {INT64_MAX});
+  // With `bytes`, it is less, but at least one message.
+  absl::StatusOr<Step> NextToRead(ShardState& state, LogPosition end = {INT64_MAX}, int64_t bytes = INT64_MAX);
 
  private:
   absl::StatusOr<Step> Take(ShardState& state, size_t messages, uint64_t bytes, LogPosition end);

@@ -23,6 +23,9 @@ constexpr int kChecksBeforeCleaning = 10;
 constexpr int64_t kCarriedAtOnce = 256;
 constexpr int64_t kCarriedBytesAtOnce = 8 << 20;
 
+// With their headers, which are a fifth of the smallest messages. Less would let a full log copy these round and round.
+uint64_t SizeOfCopies(uint64_t message_bytes) { return message_bytes + message_bytes / 4; }
+
 }  // namespace
 
 void Retention::Start() { Arm(pause_.FirstCheck()); }
@@ -51,8 +54,7 @@ LogPosition Retention::TooOldEnd() const {
   const absl::Time oldest = context_.env.clock.Now() - context_.options.retention_time;
   LogPosition end;
   for (const log::SegmentInfo& segment : context_.log->Segments()) {
-    if (!segment.sealed || segment.last_entry_time >= oldest) break;
-    end = segment.end;
+    if (segment.sealed && segment.last_entry_time < oldest) end = segment.end;  // Earlier ones are older, whatever their times say.
   }
   return end;
 }
@@ -95,7 +97,7 @@ void Retention::Check() {
 }
 
 void Retention::Decide(bool topics_have_limits) {
-  const bool needs_room = context_.log->Stats().space_low || context_.log->Stats().space_exhausted;
+  const bool needs_room = NeedsRoom();
   if (pause_.IsPaused()) {
     pause_.MoveIntoLog();
     if (needs_room || std::max(TooOldEnd(), TooMuchEnd()) > context_.log->Stats().begin) pause_.NoteOverdue();
@@ -130,9 +132,18 @@ void Retention::PurgeDeletedTopics() {
 bool Retention::MayRemoveBelow(LogPosition end) {
   if (index::ReadDurableApplied(context_.env.kv).position >= end) return true;
   context_.env.kv.FlushAsync();
+  CheckSoon();
+  return false;
+}
+
+void Retention::CheckSoon() {
   if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
   Arm(std::min(kSoon, context_.options.retention_check_interval));
-  return false;
+}
+
+bool Retention::NeedsRoom() const {
+  const log::LogStats stats = context_.log->Stats();
+  return stats.space_low || !stats.space.ok();
 }
 
 void Retention::RemoveBelow(LogPosition end) {
@@ -146,14 +157,17 @@ void Retention::RemoveBelow(LogPosition end) {
 }
 
 // Cleaning comes before the limit of size, because it makes room without any loss.
+bool Retention::IsSettled(const log::SegmentInfo& segment) const {
+  return segment.last_entry_time < context_.env.clock.Now() - kChecksBeforeCleaning * context_.options.retention_check_interval;
+}
+
 Retention::Plan Retention::MakePlan() {
   const LogPosition too_old = TooOldEnd(), too_much = TooMuchEnd();
   const Plan by_time = Best({too_old, too_old}), by_size = Best({too_much, too_much, true});
-  const bool is_short = too_much > by_time.end || context_.log->Stats().space_low || context_.log->Stats().space_exhausted;
-  const absl::Time settled = context_.env.clock.Now() - kChecksBeforeCleaning * context_.options.retention_check_interval;
+  const bool is_short = too_much > by_time.end || NeedsRoom();
   LogPosition limit = std::max(too_old, too_much);
   for (const log::SegmentInfo& segment : context_.log->Segments()) {
-    if (segment.sealed && (is_short || segment.last_entry_time < settled)) limit = std::max(limit, segment.end);
+    if (segment.sealed && (is_short || IsSettled(segment))) limit = std::max(limit, segment.end);
   }
   const Plan cleaning = Best({limit, too_old}), by_limits = by_size.end > by_time.end ? by_size : by_time;
   return by_limits.end > cleaning.end || (carry_failed_ && by_limits.end.value > 0) ? by_limits : cleaning;
@@ -168,11 +182,12 @@ uint64_t Retention::BytesToCarry(const log::SegmentInfo& segment, const Plan& pl
 Retention::Plan Retention::Best(Plan most) const {
   LogPosition end;
   int64_t gain = 0, best = 0;
+  const bool is_full = !context_.log->Stats().space.ok();
   for (const log::SegmentInfo& segment : context_.log->Segments()) {
     if (segment.end > most.end) break;
     // What is spared is carried whatever it costs, or it would hold the log above its limit.
     const uint64_t cost = most.by_size ? survey_.Of(segment).kept : BytesToCarry(segment, most);
-    gain += segment.end.value - segment.base.value - 2 * static_cast<int64_t>(cost);
+    gain += segment.end.value - segment.base.value - static_cast<int64_t>(is_full && IsSettled(segment) ? SizeOfCopies(cost) : 2 * cost);
     if (gain <= best) continue;
     best = gain;
     end = segment.end;
@@ -184,7 +199,6 @@ Retention::Plan Retention::Best(Plan most) const {
 void Retention::FollowPlan() {
   const LogPosition begin = context_.log->Stats().begin;
   if (plan_.end <= begin || !MayRemoveBelow(plan_.end)) return;
-  // So little may use the reserve of a full disk, which would otherwise stay full for the sake of a few messages.
   const auto little = static_cast<uint64_t>(context_.options.log.segment_bytes / 8);
   Carrier::Task task{.doomed = plan_.doomed > begin ? plan_.doomed : LogPosition{}};
   if (plan_.by_size) task.spared = survey_.spared_from();
@@ -195,12 +209,15 @@ void Retention::FollowPlan() {
     bytes += more;
     task.end = segment.end;
   }
-  if (bytes <= little) task.append_class = log::AppendClass::kInternal;
+  // The copies may use the reserve of a full disk if they fit, because their segments then give it back.
+  const bool fits = SizeOfCopies(bytes) <= context_.log->Stats().room_bytes;
+  if (fits) task.append_class = log::AppendClass::kInternal;
   cleaning_ = true;
-  carrier_.Carry(task, [this, end = task.end](const absl::Status& carried) {
+  carrier_.Carry(task, [this, fits, end = task.end](const absl::Status& carried) {
     cleaning_ = false;
     carry_failed_ = !carried.ok();
     if (carried.ok()) return RemoveBelow(end);
+    if (fits && absl::IsResourceExhausted(carried)) CheckSoon();  // The next segment's file is still being made.
     plan_ = {};
     FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "segments_not_cleaned", {{"shard", context_.options.name}, {"below", end.value}, {"error", carried}});
   });

@@ -40,6 +40,9 @@ class Retention {
  private:
   void Arm(absl::Duration delay);
   void Check();
+  void CheckSoon();
+  // Whether a disk is low or full, here or at so many replicas that sends are refused.
+  bool NeedsRoom() const;
   // After Check() has looked at all topics.
   void Decide(bool topics_have_limits);
   // The end of the segments that are beyond the broker's limit of time, and beyond its limit of size.
@@ -55,9 +58,12 @@ class Retention {
     LogPosition doomed;  // as in Carrier::Task
     bool by_size = false;  // so a longer time of a topic keeps only what the survey spares
   };
+  // A younger segment may have the end of a transaction whose producer is still repeating it.
+  bool IsSettled(const log::SegmentInfo& segment) const;
   Plan MakePlan();
   uint64_t BytesToCarry(const log::SegmentInfo& segment, const Plan& plan) const;
   // The plan that ends where removing the oldest segments gains most, at `most.end` or before, if a carried byte counts as two lost ones.
+  // While sends are refused, that of a settled segment counts only as the space of its copy.
   Plan Best(Plan most) const;
   void FollowPlan();
   // What may still be appended before the search waits for the log.

@@ -43,7 +43,7 @@ void DeadLetterRetries::BeginRedrive(const Running& batch) {
       RefuseLetter(result, "it does not say where it came from; name a topic with --to");
     } else if (!command.is_preview && !std::ranges::count(command.redrive->allowed_topics, result.topic)) {
       RefuseLetter(result, "it has become a dead letter just now; repeat the command");
-    } else if (!command.is_preview) {
+    } else if (!command.is_preview && !command.letters.are_timers()) {
       batch->holds[i] = MarksOf(command.letters, result.letter.queue)->progress.Hold(result.letter.offset);
     }
   }
@@ -75,7 +75,7 @@ void DeadLetterRetries::RedriveNext(const Running& batch) {
 std::optional<SendCommand> DeadLetterRetries::RedriveHere(const std::string& name, const MessageView& letter) {
   const Topic* const topic = context_.state.FindTopic(name);
   if (topic == nullptr || topic->deleting || topic->left) return std::nullopt;
-  SendCommand send = RedriveOf(letter, topic->definition, context_.env.random.Next());
+  SendCommand send = RedriveOf(letter, topic->definition, context_.env.random.Next(), context_.env.clock.Now());
   if (!CheckTakes(*topic, context_.options.name, NeedsHomeShard(*topic, send)).ok()) return std::nullopt;
   return send;
 }
@@ -87,6 +87,11 @@ void DeadLetterRetries::OnRedriven(const Running& batch, const absl::Status& sto
   EndHold(*batch, result, batch->holds[at], stored.ok());
   if (!stored.ok()) RefuseLetter(result, stored.message());
   if (!stored.ok() && !RefusesOnlyThisLetter(stored)) EndRunAt(*batch, at);
+  if (stored.ok() && !batch->command.is_preview && batch->command.letters.are_timers()) {
+    return RecallTimer(batch->command.letters, result.letter.offset, [this, batch](const absl::Status& recalled) {
+      recalled.ok() ? context_.Post([this, batch] { RedriveNext(batch); }) : batch->End(recalled);
+    });
+  }
   context_.Post([this, batch] { RedriveNext(batch); });
 }
 

@@ -38,8 +38,8 @@ bool IsBeingSent(const Flight* flight) {
 }  // namespace
 
 SubscribedQueue* DeadLetterRetries::MarksOf(const LettersOf& letters, int32_t queue) {
-  const Topic* const topic = context_.state.FindTopic(index::DeadLetterTopicOf(letters.group));
-  if (topic == nullptr) return nullptr;
+  const Topic* const topic = context_.state.FindTopic(letters.topic());
+  if (topic == nullptr || letters.are_timers()) return nullptr;
   Subscription* const marks = consumers_.Find(letters.progress_group, topic->definition.topic_id);
   return marks == nullptr || marks->ordered() ? nullptr : marks->queues().Find(queue);
 }
@@ -47,21 +47,27 @@ SubscribedQueue* DeadLetterRetries::MarksOf(const LettersOf& letters, int32_t qu
 void DeadLetterRetries::WithMarks(const LettersOf& letters, DoneStatus then) {
   definitions_.WithGroup(letters.progress_group,
                          [this, letters, then = std::move(then)](absl::StatusOr<Group*> group) mutable {
-                           Topic* const topic = context_.state.FindTopic(index::DeadLetterTopicOf(letters.group));
+                           Topic* const topic = context_.state.FindTopic(letters.topic());
                            if (group.ok() && topic != nullptr) consumers_.Ensure(**group, *topic);
                            std::move(then)(group.status());
                          });
 }
 
 void DeadLetterRetries::Retry(RetryLettersCommand command, Done<RetriedLetters> done) {
-  if (command.page.until_ms == 0) command.page.until_ms = context_.last_store_ms;
+  if (command.page.until_ms == 0) command.page.until_ms = command.letters.source ? INT64_MAX : context_.last_store_ms;
   const auto batch = std::make_shared<LetterBatch>();
   batch->command = std::move(command);
   batch->done = std::move(done);
   batch->life = life_.watch();
-  if (batch->command.is_preview) return Select(batch);
-  WithMarks(batch->command.letters,
-            [this, batch](const absl::Status& made) { made.ok() ? Select(batch) : batch->End(made); });
+  const auto select = [this, batch](const absl::Status& made) { made.ok() ? Select(batch) : batch->End(made); };
+  const auto begin = [this, batch, select] {
+    batch->command.is_preview ? Select(batch) : WithMarks(batch->command.letters, select);
+  };
+  if (!batch->command.letters.source) return begin();
+  // It has got its name just now, and must not pass for empty.
+  definitions_.WithCurrentTopic(batch->command.letters.topic(), [batch, begin](const absl::StatusOr<Topic*>& topic) {
+    topic.ok() || absl::IsNotFound(topic.status()) ? begin() : batch->End(topic.status());
+  });
 }
 
 std::optional<LetterPlace> DeadLetterRetries::NextPlace(const LetterBatch& batch, const Topic& topic) {
@@ -82,7 +88,8 @@ std::optional<LetterPlace> DeadLetterRetries::NextPlace(const LetterBatch& batch
 void DeadLetterRetries::Select(const Running& batch) {
   if (batch->life.is_over()) return batch->Interrupt();
   RetryLettersCommand& command = batch->command;
-  const Topic* const topic = context_.state.FindTopic(index::DeadLetterTopicOf(command.letters.group));
+  const Topic* const topic = context_.state.FindTopic(command.letters.topic());
+  if (topic != nullptr && command.letters.are_timers()) return SelectTimers(batch, *topic);
   for (std::optional<LetterPlace> at; topic != nullptr && (at = NextPlace(*batch, *topic));) {
     if (at->queue >= std::ssize(topic->queues)) break;
     if (batch->is_full()) {
@@ -95,6 +102,7 @@ void DeadLetterRetries::Select(const Running& batch) {
     const SubscribedQueue* const marks = MarksOf(command.letters, at->queue);
     if (at->offset < queue.counters.min || (!command.only && marks != nullptr && marks->progress.Done(at->offset)))
       continue;
+    if (IsConsumed(command.letters, *topic, *at)) continue;
     const auto entries = context_.state.index().Read(queue.id, at->offset, at->offset + 1, 1);
     if (!entries.ok()) return batch->End(entries.status());
     if (entries->empty()) continue;
@@ -110,7 +118,7 @@ void DeadLetterRetries::Read(const Running& batch, index::QueueId queue, const i
     const absl::StatusOr<MessageView> letter = record.ok() ? ParseMessageRecord(record->view()) : record.status();
     if (letter.ok() ? IsSelected(batch->command, *letter) : !absl::IsNotFound(letter.status())) {
       RetriedLetter& result = batch->answer.results.emplace_back();
-      result.letter.topic = index::DeadLetterTopicOf(batch->command.letters.group);
+      result.letter.topic = batch->command.letters.topic();
       result.letter.record = record.value_or(common::SharedBytes());
       result.letter.queue = queue.queue;
       result.letter.offset = entry.offset;
@@ -128,7 +136,7 @@ bool DeadLetterRetries::MaySend(const RetryLettersCommand& command, RetriedLette
     result.outcome = LetterOutcome::kSentBefore;
   } else if (RedrivesOf(*ParseMessageRecord(result.letter.record.view())) >= command.max_redrives) {
     result.outcome = LetterOutcome::kHeldBack;
-  } else if (marks == nullptr && !command.is_preview) {
+  } else if (marks == nullptr && !command.is_preview && !command.letters.are_timers()) {
     RefuseLetter(result, absl::StrCat("group '", command.letters.progress_group, "' must exist and be concurrent"));
   } else if (marks != nullptr && IsBeingSent(marks->progress.Find(result.letter.offset))) {
     RefuseLetter(result, kHeldByAnotherRun);
@@ -255,6 +263,7 @@ void DeadLetterRetries::StoreCopy(const std::string& group, std::string copy, Do
 }
 
 void DeadLetterRetries::Mark(const LettersOf& letters, std::vector<LetterPlace> places, As as, DoneStatus done) {
+  if (letters.are_timers()) return RecallTimer(letters, places.front().offset, std::move(done));
   WithMarks(letters,
             [this, letters, places = std::move(places), as, done = std::move(done)](const absl::Status& made) mutable {
               if (!made.ok()) return std::move(done)(made);

@@ -13,6 +13,7 @@
 #include "services/broker/base/shard_context.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/groups/consumers.h"
+#include "services/broker/held/held_ends.h"
 #include "services/broker/progress/progress_flusher.h"
 #include "services/broker/send/sender.h"
 #include "services/broker/settle/letter_batch.h"
@@ -26,13 +27,14 @@ namespace fulmar::broker {
 class DeadLetterRetries {
  public:
   DeadLetterRetries(ShardContext& context, Consumers& consumers, AutoCreate& definitions, ProgressFlusher& progress,
-                    QueueChanges& changes, Sender& sender)
+                    QueueChanges& changes, Sender& sender, HeldEnds& held)
       : context_(context),
         consumers_(consumers),
         definitions_(definitions),
         progress_(progress),
         changes_(changes),
-        sender_(sender) {}
+        sender_(sender),
+        held_(held) {}
 
   void Retry(RetryLettersCommand command, Done<RetriedLetters> done);
   void StoreCopy(const std::string& group, std::string copy, DoneStatus done);
@@ -73,12 +75,20 @@ class DeadLetterRetries {
   // The results after `last` are left for another run.
   void EndRunAt(LetterBatch& batch, size_t last);
 
+  // For LettersOf::Source (waiting_messages.cc).
+  bool IsConsumed(const LettersOf& letters, const Topic& topic, LetterPlace place);
+  // The page's offset is a position in the log.
+  void SelectTimers(const Running& batch, const Topic& topic);
+  void ReadTimer(const Running& batch, int64_t id, const HeldState& timer);
+  void RecallTimer(const LettersOf& letters, int64_t id, DoneStatus done);
+
   ShardContext& context_;
   Consumers& consumers_;
   AutoCreate& definitions_;
   ProgressFlusher& progress_;
   QueueChanges& changes_;
   Sender& sender_;
+  HeldEnds& held_;
   Lifetime life_{context_.env.shard};
 };
 

@@ -18,8 +18,8 @@ namespace {
 constexpr std::string_view kRedrivesProperty = "FULMAR_REDRIVE_COUNT";
 constexpr std::string_view kAddedToLetters[] = {"FULMAR_MIRRORED",       "ARCHIVE_ERROR",    "ARCHIVE_TOPIC",
                                                 "ARCHIVE_MESSAGE_GROUP", "ARCHIVE_PRIORITY", "ARCHIVE_CHANNEL"};
-constexpr char kSender[] = "dlq redrive";                      // as traces name it
-constexpr uint32_t kPriorityField = 22, kClassicField = 1000;  // of the system properties
+constexpr char kSender[] = "dlq redrive";                                               // as traces name it
+constexpr uint32_t kDeliveryTimeField = 11, kPriorityField = 22, kClassicField = 1000;  // of the system properties
 
 std::string_view PropertyOf(const MessageView& letter, std::string_view key) {
   return FindUserProperty(letter.user, key).value_or("");
@@ -30,9 +30,20 @@ struct Sent {
   uint8_t type = sent_as::kNormal;
   std::string_view message_group, channel;
   std::optional<int32_t> priority;
+  int64_t due_ms = 0;
   bool is_classic = false;
   bool is_of_archive = false;  // which sends all its letters as normal messages
 };
+
+// Rounds up, as a send does.
+int64_t MillisOf(std::string_view timestamp) {
+  absl::Duration time = absl::Milliseconds(1) - absl::Nanoseconds(1);
+  for (wire::Reader in(timestamp); in.Next();) {
+    const auto number = static_cast<int64_t>(in.varint());
+    time += in.field() == 1 ? absl::Seconds(number) : absl::Nanoseconds(number);
+  }
+  return absl::ToInt64Milliseconds(time);
+}
 
 Sent HowItWasSent(const MessageView& letter) {
   Sent sent;
@@ -40,6 +51,7 @@ Sent HowItWasSent(const MessageView& letter) {
     if (system.field() == kMessageGroupField) sent.message_group = system.bytes();
     if (system.field() == kChannelField) sent.channel = system.bytes();
     if (system.field() == kPriorityField) sent.priority = static_cast<int32_t>(system.varint());
+    if (system.field() == kDeliveryTimeField) sent.due_ms = MillisOf(system.bytes());
     if (system.field() == kClassicField) sent.is_classic = true;
   }
   sent.is_of_archive = !PropertyOf(letter, "ARCHIVE_TOPIC").empty();
@@ -103,12 +115,24 @@ std::string WithOneMoreRedrive(const MessageView& letter) {
   return WithUserProperty(letter.user, kRedrivesProperty, absl::StrCat(int64_t{RedrivesOf(letter)} + 1));
 }
 
-SendCommand RedriveOf(MessageView letter, const index::TopicDefinition& target, uint64_t unique) {
+std::string WithDeliveryTime(MessageView message, int64_t due_ms) {
+  std::string system(message.system);
+  if (HowItWasSent(message).due_ms == 0) wire::Writer(system).TimeMs(kDeliveryTimeField, due_ms);
+  message.system = system;
+  return EncodeMessageRecord(message);
+}
+
+SendCommand RedriveOf(MessageView letter, const index::TopicDefinition& target, uint64_t unique, absl::Time now) {
   Sent sent = HowItWasSent(letter);
+  const bool has_failed = !OriginOfLetter(letter).empty();
   // Only its own topic has committed it.
-  if (sent.type == sent_as::kTransaction && target.name != OriginOfLetter(letter)) sent.type = sent_as::kNormal;
+  if (sent.type == sent_as::kTransaction && has_failed && target.name != OriginOfLetter(letter))
+    sent.type = sent_as::kNormal;
+  const bool waits = !has_failed && sent.due_ms > absl::ToUnixMillis(now);
+  if (waits) sent.type = sent_as::kDelay;
   const std::optional<int32_t> queue_of_group = QueueOfGroup(sent, target);
-  const int32_t queue = queue_of_group.value_or(SourceOfCopy(letter, /*group=*/"").queue % target.queues);
+  const int32_t queue =
+      queue_of_group.value_or((has_failed ? SourceOfCopy(letter, /*group=*/"").queue : letter.queue) % target.queues);
 
   const std::string system = SystemAsSent(letter, sent);
   std::string user = WithOneMoreRedrive(letter);
@@ -126,11 +150,12 @@ SendCommand RedriveOf(MessageView letter, const index::TopicDefinition& target, 
   command.type = sent.type;
   command.queue = queue;
   command.is_classic = sent.is_classic || sent.is_of_archive;  // topics of every type take these
-  SendAsVisible(target, command);
+  if (!waits) SendAsVisible(target, command);
   NewMessage& message = command.messages.emplace_back();
   message.record = EncodeAsOriginal(letter, target.name);
   message.message_id = letter.message_id;
   message.tag_hash = letter.tag_hash;
+  if (waits) message.delivery_ms = sent.due_ms;
   message.priority = sent.priority.value_or(0);
   message.dedup_text = absl::StrCat(unique);
   message.group_hash = letter.group_hash;

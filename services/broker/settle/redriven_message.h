@@ -20,8 +20,12 @@ int32_t RedrivesOf(const MessageView& letter);
 std::string WithOneMoreRedrive(const MessageView& letter);
 
 // Sends the stored message to `target`, into the queue that it had, without what the server, the mirror and the archive
-// have added. A delayed or transactional message is visible at once. Other values of `unique` pass a dedup window.
-SendCommand RedriveOf(MessageView letter, const index::TopicDefinition& target, uint64_t unique);
+// have added. It is visible at once, unless its delivery time is after `now`. Other values of `unique` pass a dedup
+// window.
+SendCommand RedriveOf(MessageView letter, const index::TopicDefinition& target, uint64_t unique, absl::Time now);
+
+// The record of a delayed message that says when it is due, which that of a classic producer does not.
+std::string WithDeliveryTime(MessageView message, int64_t due_ms);
 
 }  // namespace fulmar::broker
 

@@ -23,6 +23,10 @@ class OpenCalls {
     absl::MutexLock lock(&mutex_);
     calls_.erase(&call);
   }
+  void CancelOpen() {
+    absl::MutexLock lock(&mutex_);
+    for (ServerCall* const call : calls_) call->Cancel();
+  }
   // Those that are open, and whatever comes from now on.
   void CancelAll() {
     absl::MutexLock lock(&mutex_);

@@ -159,9 +159,9 @@ bool ReplicasClient::Pause(std::shared_ptr<Call> call) {
   return true;
 }
 
-std::shared_ptr<RpcClient> ReplicasClient::NextReplica() {
+std::shared_ptr<RpcClient> ReplicasClient::ReplicaFor(size_t tries) const {
   absl::MutexLock lock(&mutex_);
-  return replicas_[next_stream_++ % replicas_.size()].client;
+  return replicas_[(answering_ + tries) % replicas_.size()].client;
 }
 
 }  // namespace fulmar::common

@@ -65,8 +65,8 @@ class ReplicasClient : public std::enable_shared_from_this<ReplicasClient> {
     });
   }
 
-  // For a stream that every replica can serve: another one at each call.
-  std::shared_ptr<RpcClient> NextReplica();
+  // For a stream, whose owner tries again by itself: the replica that has answered last, and with `tries` those after it.
+  std::shared_ptr<RpcClient> ReplicaFor(size_t tries) const;
 
  private:
   struct Replica {
@@ -94,7 +94,6 @@ class ReplicasClient : public std::enable_shared_from_this<ReplicasClient> {
   // Left out for a while, or each round would wait for it again while the others elect its successor.
   const RpcClient* silent_ ABSL_GUARDED_BY(mutex_) = nullptr;
   std::chrono::steady_clock::time_point silent_until_ ABSL_GUARDED_BY(mutex_);
-  size_t next_stream_ ABSL_GUARDED_BY(mutex_) = 0;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   absl::flat_hash_set<std::shared_ptr<Call>> paused_ ABSL_GUARDED_BY(mutex_);
 };

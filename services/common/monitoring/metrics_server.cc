@@ -81,14 +81,14 @@ class MetricsServer::Connection final : public Watcher {
   bool answered_ = false, wants_write_ = false, ended_ = false;
 };
 
-MetricsServer::MetricsServer(Fd socket, const Metrics& metrics, Health health, Note note)
-    : socket_(std::move(socket)), port_(PortOf(socket_)), metrics_(metrics), health_(std::move(health)), note_(std::move(note)) {}
+MetricsServer::MetricsServer(Fd socket, const Metrics& metrics, Health health, Note note, Health ready)
+    : socket_(std::move(socket)), port_(PortOf(socket_)), metrics_(metrics), health_(std::move(health)), note_(std::move(note)), ready_(std::move(ready)) {}
 
-absl::StatusOr<std::unique_ptr<MetricsServer>> MetricsServer::Start(const std::string& address, const Metrics& metrics, Health health, Note note) {
+absl::StatusOr<std::unique_ptr<MetricsServer>> MetricsServer::Start(const std::string& address, const Metrics& metrics, Health health, Note note, Health ready) {
   FULMAR_RETURN_IF_ERROR(ParseHostPort(address).status());
   absl::StatusOr<Fd> socket = ListenOn(address);
   if (!socket.ok()) return absl::UnavailableError(absl::StrCat(socket.status().message(), ", for metrics"));
-  std::unique_ptr<MetricsServer> self(new MetricsServer(*std::move(socket), metrics, std::move(health), std::move(note)));
+  std::unique_ptr<MetricsServer> self(new MetricsServer(*std::move(socket), metrics, std::move(health), std::move(note), std::move(ready)));
   self->loop_.Post([server = self.get()] {
     FULMAR_CHECK(server->loop_.Watch(server->socket_.get(), EPOLLIN, *server), "the metrics port cannot be watched");
     server->Tick();
@@ -132,8 +132,8 @@ void MetricsServer::Close(Connection& connection) {
 HttpResponse MetricsServer::Answer(const HttpRequest& request) const {
   if (request.method != "GET" && request.method != "HEAD") return {.status = 405, .body = "only GET is supported here\n"};
   if (request.path == "/metrics") return {.type = "text/plain; version=0.0.4; charset=utf-8", .body = metrics_.Render()};
-  if (request.path != "/healthz") return {.status = 404, .body = "only /metrics and /healthz exist here\n"};
-  const absl::Status health = health_();
+  if (request.path != "/healthz" && request.path != "/readyz") return {.status = 404, .body = "only /metrics, /healthz and /readyz exist here\n"};
+  const absl::Status health = request.path == "/readyz" && ready_ ? ready_() : health_();
   const std::string note = note_ ? note_() : "";
   return {.status = health.ok() ? 200 : 503, .body = absl::StrCat(health.ok() ? "ok" : health.message(), "\n", note, note.empty() ? "" : "\n")};
 }

@@ -17,7 +17,7 @@
 namespace fulmar::common {
 
 // A small HTTP server for machines that watch: GET /metrics in Prometheus' text format, GET /healthz with 200 "ok" or
-// 503 and the reason. A note on the next line says what is wrong and keeps nothing from serving. Its own thread never waits for any client, so it
+// 503 and the reason. A note on the next line says what is wrong and keeps nothing from serving. GET /readyz answers for `ready` in the same way. Its own thread never waits for any client, so it
 // answers while the core is busy or stuck, and whatever others send or do not read. Who takes longer than ten seconds is cut off; of too many
 // clients the oldest.
 // Borrows: `metrics` and what `health` looks at; both outlive it. `health` is called on that thread.
@@ -29,7 +29,7 @@ class MetricsServer final : private Watcher {
   // Listens on `address` ("127.0.0.1:9464", "[::]:9464"; port 0: any free one). Errors: InvalidArgument (not
   // HOST:PORT), Unavailable (cannot be bound, with the reason).
   static absl::StatusOr<std::unique_ptr<MetricsServer>> Start(const std::string& address, const Metrics& metrics,
-                                                              Health health, Note note = nullptr);
+                                                              Health health, Note note = nullptr, Health ready = nullptr);
   ~MetricsServer() override;  // stops listening and joins
 
   int port() const { return port_; }
@@ -37,7 +37,7 @@ class MetricsServer final : private Watcher {
  private:
   class Connection;
 
-  MetricsServer(Fd socket, const Metrics& metrics, Health health, Note note);
+  MetricsServer(Fd socket, const Metrics& metrics, Health health, Note note, Health ready);
   void OnReady(uint32_t events) override;  // somebody connects
   void Tick();
   void Close(Connection& connection);
@@ -48,6 +48,7 @@ class MetricsServer final : private Watcher {
   const Metrics& metrics_;
   const Health health_;
   const Note note_;
+  const Health ready_;  // null: the same as health_
   EventLoop loop_{"metrics"};
   // Of the loop.
   std::list<std::unique_ptr<Connection>> connections_;  // in the order of their coming

@@ -17,6 +17,7 @@
 #include "services/fulmar/commands/backup_place.h"
 #include "services/fulmar/commands/interruption.h"
 #include "services/fulmar/commands/leader_question.h"
+#include "services/fulmar/commands/present_members.h"
 #include "services/fulmar/commands/restore_command.h"
 #include "services/fulmar/process/place_marks.h"
 #include "services/log/format/segment_names.h"
@@ -90,6 +91,7 @@ absl::StatusOr<std::string> FindLostLog(common::Files& files, const BackupArgume
 absl::StatusOr<backup::LogToCopy> LogToCopyOf(BackupPlace& place, const DataPart& part, const std::string& data) {
   backup::LogToCopy log{.name = part.folder, .dir = DataDirs(data).*part.log, .progress = ProgressOf(part), .place = PlaceOf(data)};
   FULMAR_RETURN_IF_ERROR(CheckRestoreHasEnded(log.dir));
+  log.forgotten = ForgottenByFolder(place.local, log.dir);
   if (part.log == &DataDirs::broker_log) {
     FULMAR_ASSIGN_OR_RETURN(log.drained_shards, ReadDrainedShards(place.local, data));
   }

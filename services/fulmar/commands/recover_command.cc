@@ -186,7 +186,12 @@ absl::Status Recover(const ProcessOptions& options, RecoverArguments arguments) 
   if (IsAmong(survivors, own)) return RecoverSurvivor(logs.files, options, arguments);
   RestoreArguments empty;
   empty.data = options.server.data;
-  empty.replace = arguments.replace;
+  empty.joins = ReplicasOfServer(arguments.role, options).value_or(ReplicaSet()).joins;
+  // A replica that was once started empty has a log without entries.
+  empty.replace = arguments.replace || std::ranges::all_of(parts, [&](const DataPart& part) {
+                    const auto left = log::FindLeftReplica(logs.files, DataDirs(empty.data).*part.log);
+                    return left.ok() ? left->last_index.value == 0 : absl::IsNotFound(left.status());
+                  });
   absl::Status left = LeaveEmpty(parts, empty);
   if (!absl::IsAlreadyExists(left)) return left;
   return absl::AlreadyExistsError(absl::StrCat(

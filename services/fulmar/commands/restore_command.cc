@@ -23,6 +23,7 @@
 #include "services/fulmar/commands/backup_kinship.h"
 #include "services/fulmar/commands/backup_place.h"
 #include "services/fulmar/commands/interruption.h"
+#include "services/fulmar/commands/present_members.h"
 #include "services/fulmar/commands/restore_space.h"
 #include "services/log/format/segment_names.h"
 #include "services/log/storage/set_aside.h"
@@ -308,12 +309,14 @@ absl::Status CheckDataFolder(const RestoreArguments& arguments) {
       absl::StrCat("--data ", arguments.data, " is the backup itself: expected a new or empty data folder"));
 }
 
-absl::StatusOr<uint64_t> ReplicaThatGetsData(const ReplicaSet& replicas, std::optional<uint64_t> wanted) {
-  std::set<uint64_t> ids = {replicas.own_id};
-  for (const Replica& replica : replicas.all) ids.insert(replica.id);
-  if (!wanted || ids.contains(*wanted)) return wanted.value_or(*ids.begin());
-  return absl::InvalidArgumentError(
-      absl::StrCat("--replica is ", *wanted, ", expected one of ", absl::StrJoin(ids, ", ")));
+KnownMembers MembersOf(const ReplicaSet& replicas, const LogBackup& backup, const std::string& data) {
+  common::PosixFiles files;
+  KnownMembers known{.own = replicas.own_id,
+                     .configured = {replicas.own_id},
+                     .of_backup = backup.copy().members,
+                     .of_folder = MembersOfFolder(files, DataDirs(data).*backup.part.log)};
+  for (const Replica& replica : replicas.all) known.configured.insert(replica.id);
+  return known;
 }
 
 absl::Status RestoreChosen(const std::vector<const LogBackup*>& chosen, const RestoreArguments& arguments) {
@@ -352,7 +355,7 @@ absl::Status RestoreServer(const std::string& role, const ProcessOptions& option
   arguments.data = options.server.data;
   FULMAR_RETURN_IF_ERROR(CheckDataFolder(arguments));
   FULMAR_ASSIGN_OR_RETURN(const ReplicaSet replicas, ReplicasOfServer(role, options));
-  FULMAR_ASSIGN_OR_RETURN(arguments.replica, ReplicaThatGetsData(replicas, arguments.replica));
+  arguments.joins = replicas.joins;
   std::vector<DataPart> parts = PartsOfRole(role);
   std::erase_if(parts, [&](const DataPart& part) { return !arguments.log.empty() && arguments.log != part.folder; });
   if (parts.empty())
@@ -367,13 +370,21 @@ absl::Status RestoreServer(const std::string& role, const ProcessOptions& option
     FULMAR_ASSIGN_OR_RETURN(own.emplace_back(), BackupOf(backups, IsShard(part) ? options.broker.shard : "offset"));
   }
   FULMAR_RETURN_IF_ERROR(CheckAreOfOneCluster(backups));
+  FULMAR_ASSIGN_OR_RETURN(arguments.replica,
+                          ReplicaThatGetsData(MembersOf(replicas, *own.front(), arguments.data), arguments.replica));
   const bool gets_data = arguments.replica == replicas.own_id;
   std::cout << "This is replica " << replicas.own_id << ", with the folder " << arguments.data << ". "
             << (gets_data ? "It gets the data"
                           : absl::StrCat("Replica ", arguments.replica.value_or(1), " gets the data"))
             << (arguments.dry_run ? ". Nothing was changed.\n" : ".\n") << std::flush;
   if (arguments.dry_run) return absl::OkStatus();
-  return gets_data ? RestoreChosen(own, arguments) : LeaveEmpty(parts, arguments);
+  common::PosixFiles files;
+  const DataDirs dirs(arguments.data);
+  std::set<std::string> forgotten = ForgottenByFolder(files, dirs.*parts.front().log);
+  forgotten.insert(own.front()->copy().forgotten.begin(), own.front()->copy().forgotten.end());
+  FULMAR_RETURN_IF_ERROR(gets_data ? RestoreChosen(own, arguments) : LeaveEmpty(parts, arguments));
+  for (const DataPart& part : parts) FULMAR_RETURN_IF_ERROR(NoteForgotten(files, dirs.*part.log, forgotten));
+  return absl::OkStatus();
 }
 
 absl::Status LeaveEmpty(const std::vector<DataPart>& parts, const RestoreArguments& arguments) {
@@ -387,6 +398,9 @@ absl::Status LeaveEmpty(const std::vector<DataPart>& parts, const RestoreArgumen
     FULMAR_RETURN_IF_ERROR(index::RocksKv::Remove(dirs.*part.index));
   }
   std::cerr << "This replica is ready to start. It waits for a leader that has the data, and copies it from there.\n";
+  if (arguments.joins)
+    std::cerr << "warning: with replica.joins, it also waits for `fulmarctl shard add`. Remove that key, and it asks "
+                 "for its vote by itself.\n";
   return absl::OkStatus();
 }
 

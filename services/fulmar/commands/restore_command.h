@@ -19,10 +19,11 @@ struct RestoreArguments {
   std::optional<int64_t> generation;  // nothing: the newest
   std::string log;                    // "broker" or "offset"; empty: all that the source has
   std::string tier_location;          // where a broker's closed segments go; empty: they stay on the disk
-  std::optional<uint64_t> replica;    // that gets the data; nothing: the first one
+  std::optional<uint64_t> replica;    // that gets the data; nothing: see ReplicaThatGetsData()
   bool partial = false;
   bool replace = false;  // the logs that the data folder has
   bool apply_retention = false;
+  bool joins = false;  // as ReplicaSet::joins of this server
   // Only for RestoreServer():
   absl::Time at = absl::InfiniteFuture();  // no later generation is used
   bool dry_run = false;
@@ -34,7 +35,7 @@ absl::Status Restore(const RestoreArguments& arguments);
 
 // `fulmar restore ROLE`: the same command on each machine of a cluster. It restores the logs that the server with these
 // options keeps, if that is the replica which gets the data. Any other replica is left empty, and waits for that one.
-// Errors: as Restore(), ChooseBackups() and CheckAreOfOneCluster().
+// Errors: as Restore(), ChooseBackups(), CheckAreOfOneCluster() and ReplicaThatGetsData().
 absl::Status RestoreServer(const std::string& role, const ProcessOptions& options, RestoreArguments arguments);
 
 // Makes these logs of `arguments.data` wait until a leader fills them. Two empty replicas would otherwise found a new

@@ -77,7 +77,8 @@ absl::Status TestDisk(const std::string& folder) {
 }
 
 // The servers that this role calls.
-absl::StatusOr<std::set<std::string>> OthersOf(const ProcessOptions& options, const std::string& role) {
+absl::StatusOr<std::set<std::string>> OthersOf(ProcessOptions options, const std::string& role) {
+  FULMAR_RETURN_IF_ERROR(FindItself(role, options));
   std::set<std::string> others;
   const auto add = [&others](const std::vector<std::string>& more) { others.insert(more.begin(), more.end()); };
   if (role == "registry") add(options.registry.offset_endpoints);
@@ -86,10 +87,8 @@ absl::StatusOr<std::set<std::string>> OthersOf(const ProcessOptions& options, co
     add(options.broker.offset_endpoints);
   }
   if (role == "standalone") {
-    ServerOptions server = options.server;
-    FULMAR_RETURN_IF_ERROR(FindOwnPeer(server));
-    for (const std::string& peer : server.peers) others.insert(ParseReplica(peer)->endpoint);
-    others.erase(server.advertise);
+    for (const std::string& peer : options.server.peers) others.insert(ParseReplica(peer)->endpoint);
+    others.erase(options.server.advertise);
   }
   if (role == "registry" || role == "standalone") return others;
   const std::string& own = options.server.advertise.empty() ? options.server.listen : options.server.advertise;

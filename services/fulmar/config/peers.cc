@@ -14,13 +14,31 @@
 namespace fulmar {
 namespace {
 
-bool LeadsToListener(const common::HostPort& peer, const common::HostPort& listen) {
+absl::StatusOr<bool> LeadsToListener(const common::HostPort& peer, const common::HostPort& listen) {
   if (peer.port != listen.port) return false;
-  const std::vector<common::SocketAddress> none;
-  const std::vector<common::SocketAddress> addresses = common::Resolve(peer).value_or(none);
+  FULMAR_ASSIGN_OR_RETURN(std::vector<common::SocketAddress> addresses, common::Resolve(peer));
+  if (listen.host == "0.0.0.0")
+    std::erase_if(addresses, [](const auto& one) { return one.bytes.ss_family != AF_INET; });
   if (listen.host == "0.0.0.0" || listen.host == "::") return std::ranges::any_of(addresses, common::IsOfThisMachine);
-  const std::vector<common::SocketAddress> own = common::Resolve(listen).value_or(none);
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<common::SocketAddress> own, common::Resolve(listen));
   return std::ranges::find_first_of(addresses, own) != addresses.end();
+}
+
+// Errors: Unavailable (none is known to lead there, but a name does not resolve).
+absl::StatusOr<std::vector<std::string>> ThoseOfListener(std::vector<std::string> addresses,
+                                                         const std::string& listen) {
+  if (std::ranges::count(addresses, listen) > 0) return std::vector{listen};
+  FULMAR_ASSIGN_OR_RETURN(const common::HostPort listener, common::ParseHostPort(listen));
+  absl::Status unresolved;
+  std::erase_if(addresses, [&](const std::string& address) {
+    const absl::StatusOr<bool> leads = LeadsToListener(*common::ParseHostPort(address), listener);
+    unresolved.Update(leads.status());
+    return !leads.value_or(false);
+  });
+  if (!addresses.empty() || unresolved.ok()) return addresses;
+  return absl::UnavailableError(
+      absl::StrCat("no address in the list of replicas leads to this server, which listens on ", listen,
+                   ", and a name does not resolve: ", unresolved.message()));
 }
 
 absl::StatusOr<std::vector<std::string>> AddressesOfPeers(const std::vector<std::string>& peers) {
@@ -36,6 +54,35 @@ absl::StatusOr<std::vector<std::string>> AddressesOfPeers(const std::vector<std:
   return addresses;
 }
 
+absl::Status FindOwnPeer(ServerOptions& server) {
+  if (server.peers.empty()) return absl::OkStatus();
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> addresses, AddressesOfPeers(server.peers));
+  const std::string all = absl::StrJoin(server.peers, ", ");
+  if (!server.advertise.empty()) {
+    if (std::ranges::count(addresses, server.advertise) > 0) return absl::OkStatus();
+    return absl::InvalidArgumentError(
+        absl::StrCat("server.advertise is ", server.advertise, ", which is none of server.peers (", all, ")"));
+  }
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> own, ThoseOfListener(addresses, server.listen));
+  if (own.size() != 1) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        own.empty() ? "none of server.peers (" : "several of server.peers (", all, own.empty() ? ") leads" : ") lead",
+        " to this server, which listens on ", server.listen,
+        ": correct server.listen (--listen), or name its address in the list with server.advertise (--advertise)"));
+  }
+  server.advertise = own.front();
+  return absl::OkStatus();
+}
+
+// ReplicasOf() says what is wrong with the list, and if this process is not in it.
+absl::Status FindOwnReplica(const std::vector<std::string>& replicas, int64_t id, ServerOptions& server) {
+  const auto addresses = AddressesOfPeers(replicas);
+  if (id != 0 || !server.advertise.empty() || !addresses.ok()) return absl::OkStatus();
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> own, ThoseOfListener(*addresses, server.listen));
+  if (own.size() == 1) server.advertise = own.front();
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 void SpreadPeers(ProcessOptions& options) {
@@ -47,29 +94,10 @@ void SpreadPeers(ProcessOptions& options) {
   options.registry.route_mode = "gateway";
 }
 
-absl::Status FindOwnPeer(ServerOptions& server) {
-  if (server.peers.empty()) return absl::OkStatus();
-  FULMAR_ASSIGN_OR_RETURN(std::vector<std::string> own, AddressesOfPeers(server.peers));
-  const std::string all = absl::StrJoin(server.peers, ", ");
-  if (!server.advertise.empty()) {
-    if (std::ranges::count(own, server.advertise) > 0) return absl::OkStatus();
-    return absl::InvalidArgumentError(
-        absl::StrCat("server.advertise is ", server.advertise, ", which is none of server.peers (", all, ")"));
-  }
-  if (std::ranges::count(own, server.listen) > 0) {
-    server.advertise = server.listen;
-    return absl::OkStatus();
-  }
-  FULMAR_ASSIGN_OR_RETURN(const common::HostPort listen, common::ParseHostPort(server.listen));
-  std::erase_if(own, [&](const std::string& peer) { return !LeadsToListener(*common::ParseHostPort(peer), listen); });
-  if (own.size() != 1) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        own.empty() ? "none of server.peers (" : "several of server.peers (", all, own.empty() ? ") leads" : ") lead",
-        " to this server, which listens on ", server.listen,
-        ": correct server.listen (--listen), or name its address in the list with server.advertise (--advertise)"));
-  }
-  server.advertise = own.front();
-  return absl::OkStatus();
+absl::Status FindItself(std::string_view role, ProcessOptions& options) {
+  if (role == "broker") return FindOwnReplica(options.broker.replicas, options.broker.replica_id, options.server);
+  if (role == "offset") return FindOwnReplica(options.offset.replicas, options.offset.replica_id, options.server);
+  return role == "standalone" ? FindOwnPeer(options.server) : absl::OkStatus();
 }
 
 }  // namespace fulmar

@@ -206,6 +206,9 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
          kRestart,                                                                                                                  \
          "In a topic of type priority, a message gains one level each time that it has waited this long. 0: never, so low "         \
          "priorities may wait forever.")                                                                                            \
+  OPTION(int64_t, wrong_time, 0, AtLeast(int64_t{0}), kRestart,                                                                     \
+         "Store times never go back, so a clock that was ahead leaves them in the future. To take them back to the clock, set "     \
+         "this to the number that `fulmarctl cluster status` names. It has no effect at any other time.")                           \
   OPTION(absl::Duration, delay_horizon, absl::Hours(24 * 3653), Between(absl::Seconds(1), absl::Hours(24 * 36525)), kRestart,       \
          "How far ahead the delivery time of a delayed message can be. Later ones are refused with ILLEGAL_DELIVERY_TIME.")         \
   OPTION(classic::DelayLevels, delay_levels, classic::DelayLevels::Default(), AreDelayLevels(), kRestart,                           \

@@ -125,6 +125,7 @@ broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
   out.log.shard_name = in.shard;
   out.log.segment_bytes = in.log_segment_bytes;
   out.log.cache_bytes = in.log_cache_bytes;
+  out.log.wrong_time = in.wrong_time;
   out.log.max_pending_bytes = in.log_max_pending_bytes;
   out.log.async_flush_interval = in.log_async_flush_interval;
   out.log.watermarks = {.warn = static_cast<uint64_t>(in.disk_warn_bytes), .refuse = static_cast<uint64_t>(in.disk_refuse_bytes),

@@ -26,6 +26,7 @@
 #include "services/index/rocks/rocks_kv.h"
 #include "services/insight/loss_counts.h"
 #include "services/log/storage/scrubber.h"
+#include "services/members/agreed_clock.h"
 #include "services/offset/offset_core.h"
 
 namespace fulmar {
@@ -36,7 +37,8 @@ using OnDamage = std::function<void(const absl::Status&)>;
 // What every part of the process borrows of the system. Lives as long as main().
 struct Machine {
   common::PosixFiles files;
-  common::SystemClock clock;
+  common::SystemClock system_clock;
+  members::AgreedClock clock{system_clock};
   common::SystemRandom random;
   common::Metrics metrics;
 };

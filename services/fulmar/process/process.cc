@@ -78,6 +78,10 @@ absl::Status Process::Bind() {
   server_ = *std::move(created);
   ShowClientMemory();
   for (auto& callback : common::AddStepMetrics(machine_.metrics)) process_metrics_.push_back(std::move(callback));
+  process_metrics_.push_back(machine_.metrics.AddGaugeCallback(
+      "fulmar_clock_ahead_seconds",
+      "How far this machine's clock is ahead of the other replicas', or behind them. 0 within 5 s", {},
+      [this] { return absl::ToDoubleSeconds(clock_error()); }));
   credentials_ = CredentialsOf(own_identity_.get());
   FULMAR_RETURN_IF_ERROR(WatchFiles(tls));
   FindZone();
@@ -113,7 +117,8 @@ absl::Status Process::Serve() {
   std::unique_ptr<common::MetricsServer> metrics;
   if (!options_.server.metrics.empty()) {
     absl::StatusOr<std::unique_ptr<common::MetricsServer>> started = common::MetricsServer::Start(
-        options_.server.metrics, machine_.metrics, [this] { return health(); }, [this] { return Note(); });
+        options_.server.metrics, machine_.metrics, [this] { return health(); }, [this] { return Note(); },
+        [this] { return CheckTakesClients(); });
     if (!started.ok()) {
       // What the services have posted to the server's loop must run now, for they are destroyed before the server.
       server_->Shutdown(absl::ZeroDuration());
@@ -160,6 +165,14 @@ absl::Status Process::health() const {
   return HealthLocked();
 }
 
+// All replicas are unhealthy during an election, and their clients should wait where they are.
+absl::Status Process::CheckTakesClients() const {
+  constexpr absl::Duration kLongestElection = absl::Seconds(4);
+  if (!is_ready_) return absl::UnavailableError("it is starting or stopping");
+  absl::MutexLock lock(&mutex_);
+  return machine_.clock.Steady() < well_until_ + kLongestElection ? absl::OkStatus() : HealthLocked();
+}
+
 absl::Status Process::health_of(Role service) const {
   absl::MutexLock lock(&mutex_);
   const auto known = health_.find(service);
@@ -173,6 +186,7 @@ void Process::SetHealth(Role service, const absl::Status& of_service) {
     const absl::Status before = HealthLocked();
     health_[service] = of_service;
     health = HealthLocked();
+    if (told_health_ && before.ok()) well_until_ = machine_.clock.Steady();
     if (std::exchange(told_health_, true) && health.ok() == before.ok() && health.message() == before.message()) return;
   }
   server_->SetAllServing(health.ok());

@@ -111,7 +111,9 @@ class Process {
   }
 
   // The health service "ready": whether clients should be sent here, where others could take them.
-  void SetReady(bool ready) { server_->SetServing("ready", ready && !leaving_); }
+  void SetReady(bool ready) { server_->SetServing("ready", is_ready_ = ready && !leaving_); }
+  // How far the machine's clock is ahead of the other replicas'. Zero while they agree.
+  absl::Duration clock_error() const { return machine_.clock.Error(); }
 
   absl::Status health() const;
   // OK for a service of which nothing was said.
@@ -154,6 +156,8 @@ class Process {
 
  private:
   static absl::Status Starting() { return absl::UnavailableError("starting"); }
+  // For /readyz.
+  absl::Status CheckTakesClients() const;
   absl::Status HealthLocked() const ABSL_SHARED_LOCKS_REQUIRED(mutex_);
   void ShowClientMemory();
   void WaitBeforeStop() const;
@@ -195,6 +199,7 @@ class Process {
   common::ThreadExecutor control_;
   std::vector<common::Metrics::Callback> process_metrics_;
   std::atomic<bool> leaving_ = false;  // told to end
+  std::atomic<bool> is_ready_ = false;
   std::string listening_, advertised_, tls_text_;
   absl::Time certificate_expiry_ = absl::InfinitePast();  // of the one in force
   std::unique_ptr<common::IdentityFiles> own_identity_;   // what others are shown; null: they are called in plaintext
@@ -202,6 +207,8 @@ class Process {
   std::vector<ReplicaLink*> links_;  // to the other replicas of each log that can have them
   mutable absl::Mutex mutex_;
   std::shared_ptr<const common::TlsContext> own_tls_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration well_until_ ABSL_GUARDED_BY(mutex_) =
+      -absl::InfiniteDuration();  // when its health was last good; steady
   bool told_health_ ABSL_GUARDED_BY(mutex_) = false;
   std::map<Role, absl::Status> health_ ABSL_GUARDED_BY(mutex_);
   absl::Status end_ ABSL_GUARDED_BY(mutex_);

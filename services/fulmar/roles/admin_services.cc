@@ -77,6 +77,7 @@ admin::v1::ServiceStatus ReplicaRow(const Process& process, const ReplicaLink& l
   row.set_log(link.log_name());
   row.set_replica(link.replicas().own_id);
   row.set_backed_up(link.is_backed_up());
+  row.set_clock_ahead_seconds(absl::ToInt64Seconds(process.clock_error()));
   return row;
 }
 

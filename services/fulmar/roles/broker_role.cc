@@ -132,7 +132,8 @@ absl::Status WithBroker(Process& process, MemberServices& cards, RunService run)
   auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
   auto crowded = std::make_shared<CrowdedLeader>(
       options.broker.shard, broker->shard(), process.control(),
-      options.broker.log_segment_bytes + std::max(options.broker.disk_refuse_bytes, options.broker.disk_protect_bytes));
+      options.broker.log_segment_bytes + std::max(options.broker.disk_refuse_bytes, options.broker.disk_protect_bytes),
+      [&process] { return process.clock_error() != absl::ZeroDuration(); });
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members, broker->shard());
   const auto start = [&] {
     drain_notes.Start();

@@ -15,7 +15,7 @@ constexpr absl::Duration kBetweenExchanges = absl::Seconds(1), kTimeForCard = ab
 std::string MembersPathOf(const Process& process, const ReplicaLink* link) {
   if (link == nullptr) return "";
   const DataDirs dirs(process.options().server.data);
-  return (link->service() == Role::kBroker ? dirs.broker_log : dirs.offset_log) + "/members";
+  return members::StoredPath(link->service() == Role::kBroker ? dirs.broker_log : dirs.offset_log);
 }
 
 members::Directory::Options DirectoryOptionsOf(Process& process, const ReplicaLink* link) {
@@ -96,7 +96,21 @@ ClusterMembers::ClusterMembers(Process& process, MemberServices& cards, ReplicaL
 members::v1::Card ClusterMembers::Hear(const members::v1::Card& caller) {
   absl::MutexLock lock(&mutex_);
   directory_.Hear(caller);
-  return directory_.card();
+  // A call may have been long on its way, so it counts only until there is an answer. It comes before the first vote.
+  if (!process_.machine().clock.Knows(caller.replica())) HearClock(caller);
+  return OwnCard();
+}
+
+members::v1::Card ClusterMembers::OwnCard() const {
+  members::v1::Card card = directory_.card();
+  card.set_clock_ms(absl::ToUnixMillis(process_.machine().clock.OfMachine()));
+  return card;
+}
+
+void ClusterMembers::HearClock(const members::v1::Card& card) {
+  if (SetsClock() && card.clock_ms() != 0 && directory_.IsOwnReplica(card) &&
+      card.replica() != link_->replicas().own_id)
+    process_.machine().clock.Hear(card.replica(), absl::FromUnixMillis(card.clock_ms()));
 }
 
 void ClusterMembers::ForgetRegistry(const std::string& address) {
@@ -196,17 +210,29 @@ void ClusterMembers::BeginRound() {
   const std::set<std::string> addresses = known.ToAsk();
   std::erase_if(peers_, [&](const auto& peer) { return !addresses.contains(peer.first); });
   if (addresses.empty()) return EndRound();
-  const members::v1::Card own = known.card();
+  members::v1::Card own;
+  {
+    absl::MutexLock lock(&mutex_);
+    own = OwnCard();
+  }
+  const absl::Duration stale_at = process_.machine().clock.Steady() + kTimeForCard;
   for (const std::string& address : addresses) {
-    auto answered = [this, address, asked = addresses.size()](const grpc::Status& status, const grpc::ClientContext&,
-                                                              members::v1::Card& card) {
-      process_.control().Post([this, address, asked, answer = AnswerOfExchange(status, card)] {
+    auto answered = [this, address, stale_at, asked = addresses.size()](
+                        const grpc::Status& status, const grpc::ClientContext&, members::v1::Card& card) {
+      process_.control().Post([this, address, stale_at, asked, answer = AnswerOfExchange(status, card)] {
+        if (answer.card && process_.machine().clock.Steady() < stale_at) HearClocks(*answer.card);
         answers_[address] = answer;
         if (answers_.size() == asked) EndRound();
       });
     };
     AnyPeerAt(address).cards.Unary<members::v1::Card>("Exchange", own, kTimeForCard, std::move(answered));
   }
+}
+
+void ClusterMembers::HearClocks(const members::v1::Card& answer) {
+  absl::MutexLock lock(&mutex_);
+  HearClock(answer);
+  for (const members::v1::Card& card : answer.beside()) HearClock(card);
 }
 
 void ClusterMembers::EndRound() {
@@ -217,7 +243,22 @@ void ClusterMembers::EndRound() {
   }
   Store(directory());
   Apply();
+  if (SetsClock()) WatchClock();
   process_.control().After(kBetweenExchanges, [this] { BeginRound(); });
+}
+
+void ClusterMembers::WatchClock() {
+  members::AgreedClock& clock = process_.machine().clock;
+  const members::Directory known = directory();
+  std::set<uint64_t> replicas;
+  for (const auto& [id, address] : known.replicas()) replicas.insert(id);
+  clock.KeepOnly(replicas);
+  if (const absl::Duration error = clock.Error(); error != absl::ZeroDuration()) {
+    FULMAR_LOG_EVERY(absl::Minutes(10), kError, "clock_differs",
+                     {{"ahead_by", absl::Trunc(error, absl::Seconds(1))},
+                      {"effect", "this process uses the time of the other replicas"},
+                      {"remedy", "set this machine's clock, and keep it synchronised"}});
+  }
 }
 
 void ClusterMembers::Store(const members::Directory& directory) {

@@ -99,6 +99,12 @@ class ClusterMembers {
 
   Peer& PeerAt(Role service, const std::string& address);
   Peer& AnyPeerAt(const std::string& address);
+  members::v1::Card OwnCard() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Whether the replicas of this log decide the time of the process.
+  bool SetsClock() const { return link_ != nullptr && (!process_.has_peers() || service() == Role::kBroker); }
+  void HearClock(const members::v1::Card& card) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void HearClocks(const members::v1::Card& answer);
+  void WatchClock();
   void AskOwnLog();
   void KnowOwnLog(const log::ReplicaGroup& group);
   void BeginRound();

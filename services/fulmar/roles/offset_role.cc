@@ -71,7 +71,8 @@ absl::Status WithOffsetService(Process& process, MemberServices& cards, RunServi
       process.control(), *offset, process.machine().metrics,
       [&process](const absl::Status& health) { process.SetHealth(Role::kOffset, health); });
   auto crowded = std::make_shared<CrowdedLeader>(kOffsetLog, offset->core(), process.control(),
-                                                 process.options().offset.log_segment_bytes);
+                                                 process.options().offset.log_segment_bytes,
+                                                 [&process] { return process.clock_error() != absl::ZeroDuration(); });
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members, offset->core());
   const auto start = [&] {
     offset->Start();

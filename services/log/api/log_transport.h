@@ -35,6 +35,7 @@ struct DiskReport {
   uint64_t replica = 0;     // 0: nothing is said
   uint64_t free_bytes = 0;  // of the file system that holds the log
   bool full = false;        // what is left is kept for acknowledgements and other internal records
+  uint64_t kept_bytes = 0;  // of the free ones, for cleaning; not sent, because all replicas keep about as much
 };
 
 // A Raft message on its way to another replica. The Raft engine knows entries without their payloads; those of the records

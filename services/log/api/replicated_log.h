@@ -56,7 +56,7 @@ struct AppliedEntry {
   LogIndex index;
   Term term;
   LogPosition end;  // first byte behind the entry
-  absl::Time time;  // the leader's wall clock when it laid the entry out; never goes back inside a log
+  absl::Time time;  // the leader's wall clock when it laid the entry out; never goes back, but see LogOptions::wrong_time
   absl::Span<const AppliedRecord> records;
 };
 
@@ -129,6 +129,9 @@ struct LogOptions {
   int64_t max_pending_bytes = 64 << 20;  // user records waiting for append; above: ResourceExhausted
   int32_t spare_segments = 1;            // zero-filled ahead; also the reserve of internal records when the disk is full
   Watermarks watermarks;
+  bool keeps_room_to_clean = false;      // user records stop while the state machine can still copy a whole segment forward
+  // Times never go back, unless the last entry has this one, in seconds since 1970. Then a new leader goes on with its clock.
+  int64_t wrong_time = 0;
   absl::Duration async_flush_interval = absl::Milliseconds(20);
   absl::Duration space_retry_interval = absl::Milliseconds(500);
   absl::Duration tick_interval = absl::Milliseconds(100);  // Raft tick
@@ -173,6 +176,8 @@ struct LogStats {
   LogPosition begin, end, applied_end;
   uint64_t pending_bytes = 0, cached_bytes = 0, segment_files = 0, disk_bytes = 0;
   uint64_t appended_records = 0, appended_bytes = 0, syncs = 0;
+  absl::Time last_time;     // of the last entry
+  uint64_t room_bytes = 0;  // what internal records can still take; it is known only with LogOptions::keeps_room_to_clean
   bool space_exhausted = false;
   bool space_low = false;  // below Watermarks::warn
   absl::Status space;  // why user records are refused, when disks are full: this replica's, or those of too many others

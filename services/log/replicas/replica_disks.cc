@@ -21,7 +21,8 @@ constexpr uint32_t kTicksPerLook = 10;
 ReplicaDisks::ReplicaDisks(const LogOptions& options, const LogEnv& env)
     : OwnedTasks(env.shard), options_(options), env_(env) {}
 
-void ReplicaDisks::Tick(bool full) {
+void ReplicaDisks::Tick(bool full, uint64_t kept_bytes) {
+  own_.kept_bytes = kept_bytes;
   own_.full = full || !watermark_.ok();
   if (ticks_++ % kTicksPerLook != 0) return;
   RunOn(

@@ -22,7 +22,7 @@ class ReplicaDisks : private OwnedTasks {
   ReplicaDisks(const LogOptions& options, const LogEnv& env);
 
   // Once a tick. `full`: this replica takes nothing that users send.
-  void Tick(bool full);
+  void Tick(bool full, uint64_t kept_bytes);
   // Of this replica; `replica` is 0 until the file system has answered.
   const DiskReport& own() const { return own_; }
   // Whether this replica's disk is below Watermarks::warn; not OK while it is below Watermarks::refuse.

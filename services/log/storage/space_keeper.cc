@@ -40,11 +40,52 @@ size_t SpaceKeeper::WantedSpares() const { return static_cast<size_t>(std::max(1
 
 void SpaceKeeper::Maintain() {
   if (stopped_) return;
+  if (!options_.keeps_room_to_clean) {
+    if (spares_.size() >= WantedSpares()) SetExhausted(false);
+    return MakeSpare();
+  }
+  // A spare that is being made is neither free space nor a spare.
+  if (maker_ != nullptr || std::exchange(looking_, true)) return;
+  RunOn(
+      env_.reader, [&files = env_.files, dir = options_.dir] { return files.FreeBytes(dir); },
+      [this](const absl::StatusOr<uint64_t>& free) {
+        looking_ = false;
+        free_bytes_ = free.value_or(free_bytes_);
+        const bool is_short = FreeToLog() < KeptToClean();
+        if (is_short) RetryLater();
+        if (is_short || spares_.size() >= WantedSpares()) SetExhausted(is_short);
+        if (!stopped_) MakeSpare();
+        events_.on_change();
+      });
+}
+
+uint64_t SpaceKeeper::FreeToLog() const {
+  return free_bytes_ - std::min(free_bytes_, options_.watermarks.protect) + spare_bytes();
+}
+
+// Half a segment covers the sends that are under way, and what a spare leaves free. The rest is for many segments in a
+// row that are all still needed, because a copy is 18 bytes longer than its message: a 32nd of 576 bytes.
+uint64_t SpaceKeeper::KeptToClean() const {
+  if (!options_.keeps_room_to_clean) return 0;
+  const int64_t begin =
+      std::max(segments_.oldest().header.base.value, env_.far == nullptr ? 0 : env_.far->below.load());
+  const int64_t on_disk = std::max<int64_t>(0, segments_.open().end.value - begin);
+  return static_cast<uint64_t>(std::min(on_disk, options_.segment_bytes) * 3 / 2 + on_disk / 32);
+}
+
+uint64_t SpaceKeeper::Room() const {
+  const uint64_t open_bytes = segments_.open().header.file_bytes;
+  uint64_t room = FreeToLog() + open_bytes - std::min(open_bytes, segments_.FileEndWith(0));
+  for (const RecoveredSegment& segment : doomed_) room += segment.header.file_bytes;
+  return room;
+}
+
+void SpaceKeeper::MakeSpare() {
   if (spares_.size() >= WantedSpares()) {
     looked_ = true;
-    return SetExhausted(false);
+    return;
   }
-  if (maker_ != nullptr || retry_timer_ != 0) return;
+  if (maker_ != nullptr || (spare_failed_ && retry_timer_ != 0)) return;
   const SpareFile wanted{next_spare_number_++, static_cast<uint64_t>(options_.segment_bytes)};
   maker_ = std::make_shared<SpareMaker>(env_.files, env_.reader, options_.dir, wanted, MinSpareBytes(options_),
                                         options_.watermarks.protect);
@@ -94,7 +135,9 @@ bool SpaceKeeper::AreZerosWorthIt() const {
 void SpaceKeeper::OnMade(absl::StatusOr<SpareFile> spare) {
   maker_.reset();
   looked_ = true;
+  spare_failed_ = !spare.ok();
   if (spare.ok()) {
+    free_bytes_ -= std::min(free_bytes_, spare->file_bytes);
     spares_.push_back(*spare);
   } else if (absl::IsDataLoss(spare.status())) {
     events_.on_fault(spare.status());
@@ -158,6 +201,7 @@ void SpaceKeeper::RecycleNext() {
 void SpaceKeeper::OnRecycled(const absl::Status& status) {
   recycling_ = false;
   if (status.ok() || absl::IsNotFound(status)) {  // not found: somebody else removed it
+    if (!recycled_as_.has_value()) free_bytes_ += doomed_.front().header.file_bytes;
     doomed_.pop_front();
     const std::optional<SpareFile> spare = std::exchange(recycled_as_, std::nullopt);
     if (spare.has_value() && status.ok()) spares_.push_back(*spare);

@@ -21,6 +21,10 @@ namespace fulmar::log {
 
 // Keeps the next segment's file at hand: fills spares ahead, makes new ones of segments that retention gave up, and
 // knows when the disk is full. Then it tries again every options.space_retry_interval.
+//
+// Only the oldest segment can go, so what is still needed in it must first be copied to the head of the log. With
+// options.keeps_room_to_clean, the disk counts as full while there is still room for that. Spares are then still made,
+// but only internal records use them.
 // Owns:    the spare files, and those of removed segments until they are gone.
 // Borrows: everything it is given; all of it outlives this. Threads: the shard. Files are worked on by Env::reader.
 class SpaceKeeper : private OwnedTasks {
@@ -59,10 +63,15 @@ class SpaceKeeper : private OwnedTasks {
 
   // Nothing new is begun from here on.
   void Stop();
-  bool busy() const { return maker_ != nullptr || recycling_; }
+  bool busy() const { return maker_ != nullptr || recycling_ || looking_; }
   uint64_t spare_bytes() const;
+  // What is kept for cleaning, and what internal records can still take.
+  uint64_t KeptToClean() const;
+  uint64_t Room() const;
 
  private:
+  void MakeSpare();
+  uint64_t FreeToLog() const;
   size_t WantedSpares() const;
   // After a piece, and after each of the `pauses` that follow it.
   void OnPiece(SpareMaker::Progress progress, int pauses = 0);
@@ -88,7 +97,10 @@ class SpaceKeeper : private OwnedTasks {
   common::Executor::TimerId piece_timer_ = 0;  // until the next piece
   uint64_t usual_write_bytes_ = 0;             // a moving average
   bool exhausted_ = false;
-  bool looked_ = false;  // for space
+  bool looked_ = false;        // for space
+  bool looking_ = false;       // for free_bytes_
+  uint64_t free_bytes_ = 0;    // of the disk, without the spares; as of the last look
+  bool spare_failed_ = false;  // no further attempt is made before the timer
   common::Executor::TimerId retry_timer_ = 0;
   std::deque<RecoveredSegment> doomed_;
   std::optional<SpareFile> recycled_as_;  // what the first of them is being turned into

@@ -202,6 +202,15 @@ export const findings: Record<string, [string, string]> = {
     "{log} 已失去多数派：{voters} 个副本中有 {empty} 个以空数据启动，无法投票。",
     "请使用原有磁盘启动它们。如果磁盘已永久丢失，请停止所有副本，再从有数据的副本恢复：`fulmar recover --help`。",
   ],
+  log_without_data: [
+    "{log} 没有 Leader：所有有响应的副本都是空的。",
+    "请启动有数据的副本；如果是新集群，请启动所有副本。恢复备份后，有数据的是输出了“It gets the data”的那个副本；如果没有，请在每台机器上用相同的 --replica 重新恢复。",
+  ],
+  clock_differs: ["{endpoint} 的时钟与其他副本相差 {seconds} 秒，它改用其他副本的时间。", "请校正该机器的时钟，并保持时间同步。"],
+  store_times_ahead: [
+    "错误的时钟在 {log} 的日志中留下了时间 {time}，每条新消息都以它作为存储时间，因此消息不会过期。",
+    "请检查其服务器的时钟。如果现在已经正确，请使用 --broker.wrong_time={seconds} 逐个重启。",
+  ],
   leader_full: ["{log} 拒绝写入：{endpoint} 的磁盘已满。", makeRoom],
   majority_full: [
     "{log} 无法存储新数据：{voters} 个副本中只有 {able} 个在运行且有磁盘空间，至少需要 {majority} 个。",
@@ -295,7 +304,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   offset_recovering: [
     "目前无法创建或修改主题和消费者组：位点服务正在从数据丢失中恢复，仍在等待 {log} 上报。",
-    "请启动该分片，它会在几秒内上报。如果它已永久丢失，请运行 `fulmarctl shard accept-loss {log}`。",
+    "该分片运行后会在几秒内上报。只有在它已永久丢失时，才运行 `fulmarctl shard accept-loss {log}`。",
   ],
   replica_copying: [
     "{log} 的副本 {replica} 仍在复制日志，尚无投票权（{detail}）。",

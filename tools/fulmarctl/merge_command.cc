@@ -1,0 +1,184 @@
+// `topic merge`: gives what waits in a topic that was set aside to the topic that has its name now.
+#include <algorithm>
+#include <iostream>
+#include <nlohmann/json.hpp>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "services/common/base/status.h"
+#include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/readers.h"
+
+namespace fulmar::ctl {
+namespace {
+
+using admin::v1::AdminService;
+
+constexpr char kMarksGroup[] = "FULMAR_REDRIVE";  // Its progress says what was sent, so a second run goes on there.
+
+struct MergeArguments {
+  std::string name;
+  uint64_t id = 0;
+  bool force = false;
+};
+
+struct MergeCounts {
+  int64_t waiting = 0, delayed = 0, refused = 0;
+  int64_t ordered = 0;  // of the waiting ones
+};
+
+// While it is being merged, the topic has a name that no client uses.
+std::string PrefixOfMerging(const std::string& name) { return name + "-merging-"; }
+
+absl::Status CheckKeepsNoOrder(Session& session, const MergeArguments& arguments) {
+  admin::v1::DescribeTopicRequest request;
+  request.set_name(arguments.name);
+  FULMAR_ASSIGN_OR_RETURN(const auto present, CallAdmin(session, &AdminService::Stub::DescribeTopic, request));
+  const admin::v1::TopicType type = present.topic().type();
+  const bool keeps_order = type == admin::v1::TOPIC_TYPE_FIFO || type == admin::v1::TOPIC_TYPE_LITE ||
+                           (type == admin::v1::TOPIC_TYPE_MIXED &&
+                            !std::ranges::all_of(present.queues(), &admin::v1::QueueState::without_message_groups));
+  if (!keeps_order || arguments.force) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      "topic '", arguments.name,
+      "' has message groups, and the merged messages would come after those that it has got since. Nothing was "
+      "changed. To merge them all the same, add --force"));
+}
+
+// Returns its name. An earlier run may have brought it back already.
+absl::StatusOr<std::string> BringBack(Session& session, const MergeArguments& arguments) {
+  const std::string prefix = PrefixOfMerging(arguments.name);
+  FULMAR_ASSIGN_OR_RETURN(const auto topics,
+                          CallAdmin(session, &AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest()));
+  for (const admin::v1::Topic& topic : topics.topics()) {
+    if (arguments.id == 0 ? topic.name().starts_with(prefix) : topic.name() == absl::StrCat(prefix, arguments.id))
+      return topic.name();
+  }
+  FULMAR_ASSIGN_OR_RETURN(const auto deleted,
+                          CallAdmin(session, &AdminService::Stub::ListDeleted, admin::v1::ListDeletedRequest()));
+  std::vector<uint64_t> ids;
+  for (const admin::v1::Deleted& one : deleted.deleted()) {
+    const bool is_wanted = arguments.id == 0 ? !one.has_kept_until() : one.id() == arguments.id;
+    if (is_wanted && !one.is_group() && one.name() == arguments.name) ids.push_back(one.id());
+  }
+  if (ids.empty())
+    return absl::NotFoundError(absl::StrCat("no such topic with the name '", arguments.name,
+                                            "' is set aside; `fulmarctl topic deleted` lists them"));
+  if (ids.size() > 1)
+    return absl::FailedPreconditionError(absl::StrCat("several topics with the name '", arguments.name,
+                                                      "' are set aside: choose with --id ",
+                                                      absl::StrJoin(ids, " or ")));
+  admin::v1::UndeleteRequest request;
+  request.set_name(arguments.name);
+  request.set_id(ids.front());
+  request.set_new_name(absl::StrCat(prefix, ids.front()));
+  FULMAR_RETURN_IF_ERROR(CallAdmin(session, &AdminService::Stub::Undelete, request).status());
+  return request.new_name();
+}
+
+absl::StatusOr<std::set<std::string>> GroupsOf(Session& session, const std::vector<std::string>& topics) {
+  std::set<std::string> groups;
+  for (const std::string& topic : topics) {
+    FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, /*group=*/"", topic));
+    for (const auto& subscription : all.subscriptions()) groups.insert(subscription.group());
+  }
+  groups.erase(kMarksGroup);
+  return groups;
+}
+
+void Count(const admin::v1::RetriedDeadLetter& result, bool is_delayed, MergeCounts& counts) {
+  const v2::SystemProperties& system = result.letter().message().system_properties();
+  if (result.outcome() == admin::v1::RETRY_OUTCOME_REFUSED) {
+    ++counts.refused;
+    std::cerr << "message " << EscapedText(system.message_id()) << " was refused: " << result.error() << "\n";
+  }
+  if (result.outcome() != admin::v1::RETRY_OUTCOME_RETRIED) return;
+  ++(is_delayed ? counts.delayed : counts.waiting);
+  if (!is_delayed && !(system.message_group().empty() && system.lite_topic().empty())) ++counts.ordered;
+}
+
+absl::Status SendAll(Session& session, admin::v1::RetryDeadLettersRequest request, MergeCounts& counts) {
+  constexpr absl::Duration kColdReads = absl::Seconds(60);
+  do {
+    admin::v1::RetryDeadLettersResponse batch;
+    const auto context = session.NewContext(kColdReads);
+    const grpc::Status status = session.admin().RedriveDeadLetters(context.get(), request, &batch);
+    if (!status.ok()) return session.ToStatus(status, *context);
+    for (const admin::v1::RetriedDeadLetter& result : batch.results())
+      Count(result, request.source().delayed(), counts);
+    request.set_page(batch.next_page());
+  } while (!request.page().empty());
+  return absl::OkStatus();
+}
+
+// Delayed messages come first, because those that become due meanwhile enter the queues.
+absl::Status SendWaiting(Session& session, const std::string& from, const std::string& to, MergeCounts& counts) {
+  admin::v1::RetryDeadLettersRequest request;
+  request.set_to(to);
+  request.set_max_redrives(INT32_MAX);
+  request.mutable_source()->set_topic(from);
+  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> groups, GroupsOf(session, {from, to}));
+  request.mutable_source()->mutable_groups()->Assign(groups.begin(), groups.end());
+  for (const bool delayed : {true, false}) {
+    request.mutable_source()->set_delayed(delayed);
+    FULMAR_RETURN_IF_ERROR(SendAll(session, request, counts));
+  }
+  if (counts.refused > 0) return absl::UnknownError(absl::StrCat(counts.refused, " messages were refused"));
+  return absl::OkStatus();
+}
+
+absl::Status DeleteMerged(Session& session, const std::string& topic) {
+  admin::v1::ListTransactionsRequest open;
+  open.set_topic(topic);
+  FULMAR_ASSIGN_OR_RETURN(const auto found, CallAdmin(session, &AdminService::Stub::ListTransactions, open));
+  if (!found.transactions().empty())
+    return absl::FailedPreconditionError(
+        absl::StrCat("it has open transactions: decide those of `fulmarctl transaction list --topic ", topic, "`"));
+  admin::v1::DeleteTopicRequest request;
+  request.set_name(topic);
+  return CallAdmin(session, &AdminService::Stub::DeleteTopic, request).status();
+}
+
+void SayCounts(const std::string& name, const MergeCounts& counts, bool json) {
+  if (json) {
+    const nlohmann::ordered_json out = {{"name", name},
+                                        {"waiting", counts.waiting},
+                                        {"delayed", counts.delayed},
+                                        {"ordered", counts.ordered},
+                                        {"refused", counts.refused}};
+    std::cout << out.dump() << "\n";
+  } else {
+    std::cout << "topic " << name << " has got " << counts.waiting << " unconsumed and " << counts.delayed
+              << " delayed messages\n";
+  }
+  if (counts.ordered > 0)
+    std::cerr << "warning: " << counts.ordered << " of them may come after newer messages of their message groups\n";
+}
+
+absl::Status Merge(Session& session, const MergeArguments& arguments, bool json) {
+  FULMAR_RETURN_IF_ERROR(CheckKeepsNoOrder(session, arguments));
+  FULMAR_ASSIGN_OR_RETURN(const std::string from, BringBack(session, arguments));
+  MergeCounts counts;
+  absl::Status merged = SendWaiting(session, from, arguments.name, counts);
+  SayCounts(arguments.name, counts, json);
+  if (merged.ok()) merged = DeleteMerged(session, from);
+  return Annotate(merged, absl::StrCat("the rest is in topic '", from, "', and the same command goes on there"));
+}
+
+}  // namespace
+
+void AddMergeCommand(CLI::App& topic, Invocation& invocation) {
+  CLI::App* const command = topic.add_subcommand("merge",
+                                                 "Give the unconsumed and delayed messages of a topic that was set "
+                                                 "aside to the one that has its name, and delete it");
+  MergeArguments& arguments = Runs(*command, invocation, Merge);
+  command->add_option("NAME", arguments.name, "The name of both topics")->required();
+  command->add_option("--id", arguments.id, "Which one, if several were set aside")->check(CLI::PositiveNumber);
+  command->add_flag("--force", arguments.force,
+                    "Merge although message groups may get older messages after newer ones");
+}
+
+}  // namespace fulmar::ctl
