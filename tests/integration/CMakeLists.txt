@@ -4,12 +4,14 @@ fulmar_test(integration_test LABELS integration
        round_trip_test.cc security_test.cc send_rules_test.cc server_process.cc settings_test.cc transactions_test.cc transport_test.cc unserved_test.cc ../../services/fulmar/process/rpc_rights.cc
   DEPS fulmar_stubs fulmar_security fulmar::grpc fulmar::json)
 
-# Answers EIO from fdatasync once told to.
-add_library(fulmar_failing_sync SHARED failing_sync.cc)
-fulmar_setup_target(fulmar_failing_sync)
-target_link_libraries(fulmar_failing_sync PRIVATE dl)
-set_target_properties(fulmar_failing_sync PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-add_dependencies(fulmar_integration_tests fulmar_failing_sync)
+# Servers preload these. One answers EIO from fdatasync once told to, and the other gives a server a wrong clock.
+foreach(name failing_sync shifted_clock)
+  add_library(fulmar_${name} SHARED ${name}.cc)
+  fulmar_setup_target(fulmar_${name})
+  target_link_libraries(fulmar_${name} PRIVATE dl)
+  set_target_properties(fulmar_${name} PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  add_dependencies(fulmar_integration_tests fulmar_${name})
+endforeach()
 
 # What released versions say to each other, against what is said today.
 set(released ${CMAKE_CURRENT_SOURCE_DIR}/released/9e0ce7a)

@@ -23,7 +23,8 @@ from changing_members import (
 from classic_client import Client
 from classic_consumer import Consumer
 from classic_groups import CONNECTIONS
-from harness import case, check, free_address, port_of, same, until
+from full_disks import need_mounts
+from harness import NO_SECOND_PORT, Server, case, check, free_address, port_of, same, until
 from released_programs import released_folder
 
 
@@ -244,6 +245,78 @@ def _(context):
     ]:
         said = context.fulmar("standalone", *flags, status=USAGE)
         check(wanted in said, said)
+
+
+@case("peers: a separate broker finds its entry in the same way")
+def _(context):
+    port = port_of(free_address())
+    replicas = f"--broker.replicas=7@127.0.0.2:{port},8@127.0.0.3:1,9@127.0.0.4:1"
+
+    broker = Server(context, replicas, role="broker", endpoint=f"0.0.0.0:{port}").launch()
+
+    until(lambda: f'"advertised":"127.0.0.2:{port}"' in broker.text(), SECONDS, "it has found its address")
+
+
+@case("peers: a server waits for its name, and says so")
+def _(context):
+    need_mounts()
+    port, hosts = port_of(free_address()), context.write("hosts", "")
+    lookups = context.write("nsswitch.conf", "hosts: files\n")
+    server = Server(context, "--peers", f"1@late.test:{port}", endpoint=f"127.0.0.1:{port}")
+    mounts = f'mount --bind {hosts} /etc/hosts && mount --bind {lookups} /etc/nsswitch.conf && exec "$@"'
+    for ends in (True, False):
+        server.spawn(["unshare", "--mount", "sh", "-c", mounts, "sh", *server.command()], NO_SECOND_PORT)
+        until(lambda: "waiting, because" in server.text() and "late.test" in server.text(), SECONDS, "it says why")
+        if ends:
+            same(server.stop(), 0, "it can be stopped meanwhile")
+
+    hosts.write_text("127.0.0.1 late.test\n")
+
+    until(server._serving, SECONDS, "it serves")
+
+
+@case("peers: one that is frozen ends with registry.hang_limit, and /readyz outlasts the election")
+def _(context):
+    cluster = Machines(context, "--registry.hang_limit=1500ms", form=Peer)
+    frozen, asked = cluster.all[0].server, cluster.registry
+    asked._serving()
+    cluster.lead_with(cluster.all[0])
+    until(lambda: asked.http("/readyz")[0] == 200, SECONDS, "it is ready")
+
+    frozen.process.send_signal(signal.SIGSTOP)
+
+    same(frozen.wait_end(), -signal.SIGKILL, "its end")
+    same(asked.http("/readyz")[0], 200, "a survivor")
+    cluster.all[1].kill()
+    until(lambda: asked.http("/readyz")[0] == 503, SECONDS, "one that is left alone sends clients elsewhere")
+
+
+@case("peers: a deletion ends under each leader of the offset service", gate=True)
+def _(context):
+    cluster = Machines(context, form=Peer)
+    for machine in cluster.all:
+        cluster.registry.ctl("shard", "transfer", "offset", machine.number)
+
+        cluster.registry.ctl("topic", "delete", "t")
+
+        until(lambda: cluster.registry.run_ctl("topic", "undelete", "t").returncode == 0, SECONDS, "it comes back")
+
+
+@case("peers: receive --follow goes on after a restart of the one that it asks")
+def _(context):
+    cluster = Machines(context, form=Peer)
+    asked, output = cluster.all[0].server, context.dir / "received"
+    words = ["--endpoint", asked.endpoint, "receive", "t", "--group", "g", "--follow", "--ack"]
+    with open(output, "w") as file, subprocess.Popen([context.bin / "fulmarctl", *words], stdout=file) as consumer:
+        try:
+            for body in ("before", "after"):
+                cluster.registry.ctl("send", "t", body)
+                until(lambda body=body: body in output.read_text(), SECONDS, f"the message {body} the restart")
+                asked.close()
+                asked.launch()
+                cluster.await_well()
+        finally:
+            consumer.kill()
 
 
 @case("peers: all three machines give way to ones with new addresses under traffic, with TLS and users")

@@ -75,6 +75,9 @@ class GrowingCluster {
     return offsets_.Wait(answer);
   }
   void Pass(absl::Duration time) { offsets_.scheduler().RunFor(time); }
+  bool Serves(size_t number) {
+    return Ask<absl::StatusOr<broker::ShardStatus>>([&](auto done) { shard(number).Status(done); })->serving;
+  }
 
   size_t size() const { return nodes_.size(); }
   broker::Shard& shard(size_t number) { return *nodes_[number]->shard; }
@@ -101,10 +104,7 @@ class GrowingCluster {
 
   void Start(size_t number) {
     Launch(number);
-    const auto serves = [&] {
-      return Ask<absl::StatusOr<broker::ShardStatus>>([&](auto done) { shard(number).Status(done); })->serving;
-    };
-    for (int tries = 0; !serves(); ++tries) {
+    for (int tries = 0; !Serves(number); ++tries) {
       FULMAR_CHECK(tries < 600, "a shard does not start");
       Pass(absl::Milliseconds(100));
     }

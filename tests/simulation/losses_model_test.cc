@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <climits>
 #include <cstdlib>
 #include <iterator>
 #include <map>
@@ -42,13 +43,14 @@ constexpr const char* kNames[] = {"orders", "payments", "mails"};
 constexpr int kSteps = 150;
 constexpr uint64_t kHugeQuota = 1'000'000'000;  // The operator counts changes in two quotas, which limit nothing.
 
-// The last two are planted faults: the operator gives up every shard that the service would wait for.
-enum class Waiting { kAsBuilt, kNotAfterLoss, kNotForNames };
+// All but the first are planted faults. In two, the operator gives up every shard that the service would wait for. In
+// the last, a restored shard never hears all names, however often it asks.
+enum class Waiting { kAsBuilt, kNotAfterLoss, kNotForNames, kForEver };
 
 class LossesRun {
  public:
   LossesRun(uint64_t seed, Waiting waiting)
-      : waiting_(waiting), has_channels_(seed % 2 == 0), cluster_(seed, Options()) {
+      : waiting_(waiting), has_channels_(seed % 2 == 0), loses_watches_(seed % 3 == 0), cluster_(seed, Options()) {
     timers_ = std::make_unique<sim::SimExecutor>(cluster_.service().scheduler(), "links");
     for (size_t shard = 0; shard < kShards; ++shard) {
       links_[shard] = std::make_unique<SwitchedLink>(*timers_, GrowingCluster::NameOf(shard));
@@ -353,6 +355,8 @@ class LossesRun {
     if (starts_empty) shard_backups_[shard].clear();  // They are of another log.
     if (starts_empty && had_topics) emptied_shard_ = GrowingCluster::NameOf(shard);
     stay_done_.clear();
+    // With its first watch, a restored shard asks for all names.
+    if (!starts_empty) links_[shard]->IgnoreWatches(waiting_ == Waiting::kForEver ? INT_MAX : loses_watches_ ? 1 : 0);
     if (Below(2) == 0) {
       CutOrHeal(shard);
       StopOrStart(shard);
@@ -397,6 +401,9 @@ class LossesRun {
       if (!cluster_.runs(shard)) StopOrStart(shard);
     }
     cluster_.Pass(absl::Seconds(40));
+    for (size_t shard = 0; shard < kShards; ++shard) {
+      if (!cluster_.Serves(shard)) return Fail("stands still: shard ", shard, " does not serve 40 s after all faults");
+    }
     CheckLosses();
     LookAtCopies();
     CheckLives();
@@ -495,7 +502,8 @@ class LossesRun {
   }
 
   const Waiting waiting_;
-  const bool has_channels_;  // Then the topics that are created as "mails" are lite ones.
+  const bool has_channels_;   // Then the topics that are created as "mails" are lite ones.
+  const bool loses_watches_;  // Then a restored shard gets no answer when it first asks for all names.
   common::LogCapture log_;
   GrowingCluster cluster_;
   std::unique_ptr<sim::SimExecutor> timers_;
@@ -548,6 +556,8 @@ TEST(LossesModelTest, AForkIsFoundIfTheServiceDoesNotWaitAfterALoss) {
 TEST(LossesModelTest, AForkIsFoundIfADeletedNameIsNotReserved) {
   EXPECT_TRUE(IsFound("fork of a name", Waiting::kNotForNames));
 }
+
+TEST(LossesModelTest, AnEndlessWaitIsFound) { EXPECT_TRUE(IsFound("stands still", Waiting::kForEver)); }
 
 }  // namespace
 }  // namespace fulmar::simulation

@@ -32,6 +32,9 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
     for (LinkWatch* const watch : watches_) watch->Open();
   }
 
+  // So many of the next watches get no answer, not even an error.
+  void IgnoreWatches(int count) { watches_to_ignore_ = count; }
+
   void Claim(index::ShardLog shard, Term term, index::Done<Progress> done) override {
     Pass(&Core::Claim, std::move(done), FromHere(shard), term);
   }
@@ -87,8 +90,9 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
   class LinkWatch final : public Watch {
    public:
     LinkWatch(SwitchedLink& link, uint64_t since, absl::AnyInvocable<void(index::DefinitionEvent)> hear)
-        : link_(link), since_(since), hear_(std::move(hear)) {
+        : link_(link), since_(since), is_ignored_(link.watches_to_ignore_ > 0), hear_(std::move(hear)) {
       link_.watches_.push_back(this);
+      if (is_ignored_) --link_.watches_to_ignore_;
       Open();
     }
     LinkWatch(const LinkWatch&) = delete;
@@ -97,13 +101,14 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
 
     void Open() {
       real_.reset();
-      if (link_.core_ == nullptr) return;
+      if (link_.core_ == nullptr || is_ignored_) return;
       real_ = link_.core_->WatchDefinitions(since_, [this](index::DefinitionEvent event) { hear_(std::move(event)); });
     }
 
    private:
     SwitchedLink& link_;
     const uint64_t since_;
+    const bool is_ignored_;
     absl::AnyInvocable<void(index::DefinitionEvent)> hear_;
     std::unique_ptr<Watch> real_;
   };
@@ -126,6 +131,7 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
   common::Executor& timers_;
   const std::string address_;
   Core* core_ = nullptr;
+  int watches_to_ignore_ = 0;
   std::vector<LinkWatch*> watches_;
 };
 

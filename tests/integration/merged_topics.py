@@ -1,0 +1,95 @@
+"""`fulmarctl topic merge`, after a deleted topic has taken its name back from an interim one."""
+
+import time
+
+from classic_producer import Producer
+from harness import case, check, same, until
+from shards import Shards
+
+REFUSED, NOT_FOUND = 4, 3
+
+
+def bodies(messages):
+    return [one["body"] for one in messages]
+
+
+def with_interim(server, kind, fill, old=(), interim=()):
+    server.ctl("topic", "create", "t", "--type", kind, *old)
+    for group in ("quick", "slow"):
+        server.ctl("group", "create", group)
+        server.ctl("subscription", "create", group, "t")
+    server.ctl("topic", "delete", "t")
+    until(lambda: server.run_ctl("topic", "create", "t", "--type", kind, *interim).returncode == 0, 30, "the name")
+    fill()
+    server.ctl("topic", "undelete", "t", "--replace")
+
+
+def check_waiting_and_delayed_arrive(server, broker, **places):
+    def fill():
+        server.ctl("send", "t", "consumed by all")
+        for group in ("quick", "slow"):
+            server.receive("t", group, 1)
+        for number in range(150):
+            Producer(broker).store("t", f"waits {number}".encode())
+        server.ctl("send", "t", "soon", "--delay", "12s", "--tag", "a", "--key", "k", "--property", "p=q")
+        Producer(broker).store("t", b"classic, soon", TIMER_DELAY_SEC="12")
+        server.ctl("send", "t", "next week", "--delay", "168h")
+
+    with_interim(server, "mixed", fill, **places)
+    filled = time.monotonic()
+
+    said = server.json("topic", "merge", "t")
+
+    same((said["waiting"], said["delayed"]), (150, 3), "what it has sent")
+    same(bodies(server.receive("t", "slow", 150)), [f"waits {number}" for number in range(150)], "one queue's order")
+    late = {one["body"]: one for one in server.receive("t", "slow", 2, wait="20s")}
+    check(time.monotonic() - filled > 8, "delayed messages have come early")
+    same(sorted(late), ["classic, soon", "soon"])
+    same((late["soon"]["tag"], late["soon"]["keys"], late["soon"]["properties"]["p"]), ("a", ["k"], "q"))
+    same(server.json("receive", "t", "--group", "slow", "--wait", "1s"), [], "further messages")
+    same([one["name"] for one in server.json("topic", "list")], ["t"], "topics")
+    until(lambda: not server.cluster()["troubles"], 30, "nothing is set aside")
+    server.ctl("topic", "merge", "t", status=NOT_FOUND)
+
+
+@case("merged topics: unconsumed messages come at once, delayed ones at their time, and consumed ones not again")
+def _(context):
+    server = context.server()
+    check_waiting_and_delayed_arrive(server, server)
+
+
+@case("merged topics: the same if the two topics are on different shards")
+def _(context):
+    shards = Shards(context, "a", "b")
+    check_waiting_and_delayed_arrive(
+        shards.registry, shards.brokers["b"], old=["--shards", "a"], interim=["--shards", "b"]
+    )
+
+
+@case("merged topics: message groups need --force, keep their order, and are counted", gate=True)
+def _(context):
+    server = context.server()
+    sent = [f"step {number}" for number in range(5)]
+    with_interim(server, "fifo", lambda: [server.ctl("send", "t", one, "--message-group", "order") for one in sent])
+
+    check("--force" in server.ctl("topic", "merge", "t", status=REFUSED), "the refusal names the flag")
+    done = server.run_ctl("topic", "merge", "t", "--force")
+
+    check(done.returncode == 0 and "5 of them may come after newer" in done.stderr, done)
+    same(bodies(server.receive("t", "quick", 5)), sent)
+
+
+@case("merged topics: what a full topic refuses stays, and the same command sends only that")
+def _(context):
+    server = context.server()
+    sent = [f"message {number}" for number in range(6)]
+    full = ["--max-messages", 4, "--queues", 1]
+    with_interim(server, "normal", lambda: [server.ctl("send", "t", one) for one in sent], full, ["--queues", 1])
+
+    done = server.run_ctl("topic", "merge", "t")
+    check(done.returncode != 0 and "the rest is in topic 't-merging-" in done.stderr, done)
+    server.ctl("topic", "update", "t", "--max-messages", 100)
+    server.ctl("topic", "merge", "t")
+
+    same(bodies(server.receive("t", "quick", 6)), sent)
+    same(server.json("receive", "t", "--group", "quick", "--wait", "1s"), [], "further messages")
