@@ -109,7 +109,7 @@ SLICES = [
     Slice(
         "package",
         "the torture of that server, and its Debian package",
-        [profiled(parts.TORTURE), profiled(deploy("package", "containers"))],
+        [profiled(parts.TORTURE), profiled(deploy("package", "containers", prepares=[BUILD_OLDER[-1]]))],
     ),
     Slice(
         "image",

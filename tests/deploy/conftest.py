@@ -22,6 +22,7 @@ import kubernetes_upgrade
 import package
 import pytest
 import release
+import service
 from report import ROOT, Case, Skip, command_line
 
 WITHOUT_CONTAINERS = [
@@ -35,7 +36,7 @@ GROUPS = {  # each is a slice, or part of one
     ],
     "arm64": arm64.TESTS,
     "image": image.TESTS,
-    "package": package.TESTS + package.INSTALL_TESTS,
+    "package": package.TESTS + package.INSTALL_TESTS + service.TESTS,
     "release": release.TESTS,
     "compose": compose.TESTS,
     "kubernetes": kubernetes.TESTS,
