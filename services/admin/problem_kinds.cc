@@ -12,11 +12,11 @@ namespace {
 
 constexpr ProblemKind kProblemKinds[] = {
     {"shard_electing", Severity::kDown, "{log} has no leader now: it neither takes nor delivers messages",
-     "its replicas choose one within a few seconds; if not, their logs say why"},
+     "its replicas choose one within a few seconds; if not, their logs say why. A new cluster waits for all of them"},
     {"offset_electing", Severity::kDown,
      "the offset service has no leader now: topics and groups cannot be made or changed, and no shard can change its "
      "leader",
-     "its replicas choose one within a few seconds; if not, their logs say why"},
+     "its replicas choose one within a few seconds; if not, their logs say why. A new cluster waits for all of them"},
     {"shard_without_majority", Severity::kDown,
      "{log} has no leader: it neither takes nor delivers messages. Of its {voters} replicas, {answering} {answer}, and "
      "{majority} must",
