@@ -109,7 +109,12 @@ SLICES = [
     Slice(
         "package",
         "the torture of that server, and its Debian package",
-        [profiled(parts.TORTURE), profiled(deploy("package", "containers", prepares=[BUILD_OLDER[-1]]))],
+        [profiled(parts.TORTURE), profiled(deploy("package", "containers"))],
+    ),
+    Slice(
+        "service",
+        "the package is upgraded and restored under systemd",
+        [deploy("service", "containers", prepares=[BUILD_OLDER[-1]])],
     ),
     Slice(
         "image",

@@ -36,7 +36,8 @@ GROUPS = {  # each is a slice, or part of one
     ],
     "arm64": arm64.TESTS,
     "image": image.TESTS,
-    "package": package.TESTS + package.INSTALL_TESTS + service.TESTS,
+    "package": package.TESTS + package.INSTALL_TESTS,
+    "service": service.TESTS,
     "release": release.TESTS,
     "compose": compose.TESTS,
     "kubernetes": kubernetes.TESTS,
@@ -64,7 +65,12 @@ def run(test: Callable[[pathlib.Path], object], binaries: pathlib.Path) -> None:
 
 
 def pytest_cases(options: argparse.Namespace) -> Iterator[Case]:
-    optional = {"compose": options.long, "kubernetes": options.cluster, "kubernetes-upgrade": options.cluster}
+    optional = {
+        "compose": options.long,
+        "service": options.long,
+        "kubernetes": options.cluster,
+        "kubernetes-upgrade": options.cluster,
+    }
     for group in [options.group] if options.group else [name for name in GROUPS if optional.get(name, True)]:
         flags = [f"--group={group}", *(["--previous", options.previous] if options.previous else [])]
         for test in GROUPS[group]:

@@ -10,7 +10,7 @@ import time
 
 import promises
 from containers import PODMAN, make_base, podman, run, wait_until
-from package import START_SECONDS, Debian, package
+from package import START_SECONDS, Debian
 
 COMMIT = promises.RELEASED[-1]
 CONFIG = "/etc/fulmar/fulmar.yaml"
@@ -80,7 +80,8 @@ def booted_with(path):
 
 
 def the_service_is_installed_upgraded_and_restored_under_systemd(_):
-    with booted_with(package()) as debian:
+    package = run("env", "FULMAR_UNPROFILED=1", "tools/package", seconds=5400).splitlines()[-1]
+    with booted_with(package) as debian:
         debian.sh("dpkg -i /packages/released.deb && systemctl enable --now fulmar")
         debian.await_serving()
         assert COMMIT in debian.running_version()

@@ -206,7 +206,10 @@ export const findings: Record<string, [string, string]> = {
     "{log} 没有 Leader：所有有响应的副本都是空的。",
     "请启动有数据的副本；如果是新集群，请启动所有副本。恢复备份后，有数据的是输出了“It gets the data”的那个副本；如果没有，请在每台机器上用相同的 --replica 重新恢复。",
   ],
-  clock_differs: ["{endpoint} 的时钟与其他副本相差 {seconds} 秒，它改用其他副本的时间。", "请校正该机器的时钟，并保持时间同步。"],
+  clock_differs: [
+    "{endpoint} 的时钟与其他副本相差 {seconds} 秒，它改用其他副本的时间。",
+    "请校正该机器的时钟，并保持时间同步。",
+  ],
   store_times_ahead: [
     "错误的时钟在 {log} 的日志中留下了时间 {time}，每条新消息都以它作为存储时间，因此消息不会过期。",
     "请检查其服务器的时钟。如果现在已经正确，请使用 --broker.wrong_time={seconds} 逐个重启。",
