@@ -9,6 +9,7 @@
 #include "absl/time/clock.h"
 #include "fulmar/admin/v1/admin.pb.h"
 #include "services/common/grpc/rpc_client.h"
+#include "services/common/monitoring/log.h"
 #include "services/log/format/histories.h"
 #include "services/log/format/raft_state.h"
 #include "services/log/format/segment_names.h"
@@ -72,6 +73,10 @@ absl::Status CheckMayLeadAlone(Process& process, const ReplicaLink& link, const 
   const std::optional<log::RaftState> own = StoredRaftState(process.machine().files, log_dir);
   if (!own || own->term.value < log::kTermsAhead || own->voters != std::vector<uint64_t>{link.replicas().own_id})
     return absl::OkStatus();
+  FULMAR_LOG(kInfo, "restored_replica_waits",
+             {{"log", link.log_name()},
+              {"for", "other replicas that still have their data"},
+              {"time", kTimeForOthersToStart}});
   for (const absl::Time end = absl::Now() + kTimeForOthersToStart;; absl::SleepFor(kBetweenQuestions)) {
     absl::Status status = CheckNoOtherHistory(process, link, *own, log_dir);
     if (!status.ok() || absl::Now() >= end) return status;
