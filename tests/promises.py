@@ -4,6 +4,7 @@ import re
 
 OFFICIAL = ["java", "go", "node", "python"]
 CLASSIC = ["java-classic", "java-classic-4", "go-classic"]
+LAST_RELEASE = "b80f9d7"  # also that of previous/release.toml
 RELEASED = ["9e0ce7a", "f34cc78", "af129d0", "3762089"]  # the releases with older formats, which upgrades begin with
 
 # For each part: a promise, and how the name of a test begins that guards it (a regular expression).

@@ -7,6 +7,7 @@ import dataclasses
 import json
 
 import parts
+import promises
 from parts import BUILD_OLDER, CHECKS, CONSOLE, DEPLOY, INSTALL_CLIENTS, INTEGRATION, INTEROP, PREVIOUS, Part
 
 LIMIT_SECONDS = 40 * 60
@@ -114,7 +115,7 @@ SLICES = [
     Slice(
         "service",
         "the package is upgraded and restored under systemd",
-        [deploy("service", "containers", prepares=[BUILD_OLDER[-1]])],
+        [deploy("service", "containers", prepares=[["tools/build-released", promises.LAST_RELEASE]])],
     ),
     Slice(
         "image",

@@ -12,7 +12,7 @@ import promises
 from containers import PODMAN, make_base, podman, run, wait_until
 from package import START_SECONDS, Debian
 
-COMMIT = promises.RELEASED[-1]
+COMMIT = promises.LAST_RELEASE
 CONFIG = "/etc/fulmar/fulmar.yaml"
 WITH_SYSTEMD = "localhost/fulmar-with-systemd"
 
@@ -95,7 +95,8 @@ def the_service_is_installed_upgraded_and_restored_under_systemd(_):
         debian.ctl("send", "orders", "after the backup")
 
         debian.sh(f"systemctl stop fulmar && fulmar restore standalone --config {CONFIG} --from /backup --replace")
-        assert debian.sh("find /var/lib/fulmar -user root") == "", "root has restored, and owns files"
+        # The server only reads the note of the last backup.
+        assert debian.sh("find /var/lib/fulmar -user root ! '(' -name last-backup -perm -o+r ')'") == "", "root's files"
         debian.sh("systemctl start fulmar")
         debian.await_serving()
         assert debian.bodies("g") == ["before the backup", "before the upgrade"]
