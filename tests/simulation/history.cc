@@ -94,11 +94,13 @@ void History::EndBefore(const std::string& group, Line& line, const Place& first
     const auto& [place, open] = *line.begin();
     if (!open.asked && !(open.asked_before && open.term != term)) Problem(absl::StrCat(group, " got ", Text(first), " while ", Text(place), " was open:", stories_[{group, place}]));
     if (open.answered.has_value()) ended_[{group, place}] = {term, at};
+    if (!open.answered.has_value()) ended_unanswered_[{group, place}] = term;
     line.erase(line.begin());
   }
 }
 
 void History::CheckEnded(const std::string& group, const Place& place, Term term) {
+  if (const auto unanswered = ended_unanswered_.extract({group, place}); unanswered && unanswered.mapped() != term) EndNothingBehind(group, place);
   const auto ended = ended_.find({group, place});
   if (ended == ended_.end()) return;
   const Ack ack = ended->second;
