@@ -21,6 +21,7 @@
 #include "tools/fulmarctl/messaging.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/receive_exec.h"
+#include "tools/fulmarctl/replica_steps.h"
 #include "tools/fulmarctl/send_lines.h"
 
 namespace fulmar::ctl {
@@ -237,8 +238,7 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
   bool is_waiting = false;
   // With --follow, a full quota or a server that is away is a reason to wait. What was not acknowledged comes again.
   const auto unless_passing = [&](const absl::Status& status) {
-    const bool may_pass = absl::IsResourceExhausted(status) || absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status);
-    if (!arguments.follow || !may_pass) return status;
+    if (!arguments.follow || !(MayPass(status) || absl::IsResourceExhausted(status))) return status;
     if (!std::exchange(is_waiting, true)) std::cerr << "waiting: " << status.message() << "\n";
     absl::SleepFor(absl::Seconds(1));
     return absl::OkStatus();
