@@ -156,11 +156,11 @@ void Retention::RemoveBelow(LogPosition end) {
   AppendMore(end);
 }
 
-// Cleaning comes before the limit of size, because it makes room without any loss.
 bool Retention::IsSettled(const log::SegmentInfo& segment) const {
   return segment.last_entry_time < context_.env.clock.Now() - kChecksBeforeCleaning * context_.options.retention_check_interval;
 }
 
+// Cleaning comes before the limit of size, because it makes room without any loss.
 Retention::Plan Retention::MakePlan() {
   const LogPosition too_old = TooOldEnd(), too_much = TooMuchEnd();
   const Plan by_time = Best({too_old, too_old}), by_size = Best({too_much, too_much, true});
