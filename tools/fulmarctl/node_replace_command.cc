@@ -77,21 +77,36 @@ class NodeReplacement {
       options.endpoint = plan_.front().new_replica.endpoint();
       other_session_ = &at_new_machine_.emplace(std::move(options));
     }
-    // All are filled first, because a server ends with all its replicas when one of them is taken out.
-    for (size_t step = 0; step < plan_.size(); ++step) {
-      const admin::v1::ServiceStatus& successor = plan_[step].new_replica;
-      std::cerr << "[" << step + 1 << "/" << plan_.size() << "] " << admin::NameOf(successor)
-                << " takes the place of replica " << plan_[step].old_replica.replica() << "\n";
-      FULMAR_RETURN_IF_ERROR(
-          Repeat(kSilence, MayPass, [&] { return Fill(*session_, successor.log(), successor.replica()); }));
+    // A survey during an election can lack a whole log, so the work is done only when another one finds nothing.
+    const auto may_settle = [](const absl::Status& why) { return absl::IsNotFound(why) || MayPass(why); };
+    while (!plan_.empty()) {
+      FULMAR_RETURN_IF_ERROR(CarryOutPlan());
+      FULMAR_RETURN_IF_ERROR(Annotate(Repeat(kTimeToAppear, may_settle, [this] { return Plan(); }),
+                                      "some replicas were replaced, but as for the rest"));
     }
-    for (const Succession& one : plan_) FULMAR_RETURN_IF_ERROR(Repeat(kSilence, MayPass, [&] { return Replace(one); }));
     return Repeat(kSilence, MayPass, [this] { return ForgetRegistries(); });
   }
 
-  const std::vector<Succession>& plan() const { return plan_; }
+  const std::vector<Succession>& replaced() const { return replaced_; }
 
  private:
+  absl::Status CarryOutPlan() {
+    // All are filled first, because a server ends with all its replicas when one of them is taken out.
+    for (size_t step = 0; step < plan_.size(); ++step) {
+      const admin::v1::ServiceStatus& successor = plan_[step].new_replica;
+      std::cerr << "[" << replaced_.size() + step + 1 << "/" << replaced_.size() + plan_.size() << "] "
+                << admin::NameOf(successor) << " takes the place of replica " << plan_[step].old_replica.replica()
+                << "\n";
+      FULMAR_RETURN_IF_ERROR(
+          Repeat(kSilence, MayPass, [&] { return Fill(*session_, successor.log(), successor.replica()); }));
+    }
+    for (const Succession& one : plan_) {
+      FULMAR_RETURN_IF_ERROR(Repeat(kSilence, MayPass, [&] { return Replace(one); }));
+      replaced_.push_back(one);
+    }
+    return absl::OkStatus();
+  }
+
   // Every step looks first at what is left to do, so it can be repeated, for example after an election. If the given
   // server no longer answers, it may be the one that is replaced, and the new machine is asked instead.
   absl::Status Repeat(absl::Duration patience, bool (*may_pass)(const absl::Status&),
@@ -120,11 +135,13 @@ class NodeReplacement {
     };
     if (std::ranges::none_of(status.services(), is_new))
       return NotOnNode(absl::StrCat("no process of this cluster answers at ", machines_.new_node));
-    bool knows_old = false, has_spare = false;
+    bool knows_old = !replaced_.empty(), has_spare = false;
     for (const admin::v1::ServiceStatus& process : status.services()) {
       has_spare = has_spare || (is_new(process) && IsSpare(status, process));
       if (!IsOnNode(process, machines_.old_node)) continue;
       knows_old = true;
+      const auto is_its_log = [&](const Succession& one) { return one.old_replica.log() == process.log(); };
+      if (std::ranges::any_of(replaced_, is_its_log)) continue;
       if (const admin::v1::Replica* const member = MemberIn(status, process)) {
         FULMAR_ASSIGN_OR_RETURN(admin::v1::ServiceStatus successor, SuccessorOf(status, process));
         plan_.push_back({process, std::move(successor), HasVote(*member)});
@@ -232,7 +249,7 @@ class NodeReplacement {
   Session* other_session_ = nullptr;
   std::optional<Session> at_new_machine_;
   const Machines machines_;
-  std::vector<Succession> plan_;
+  std::vector<Succession> plan_, replaced_;
 };
 
 absl::Status ReplaceNode(Session& session, const Machines& machines, bool json) {
@@ -240,12 +257,12 @@ absl::Status ReplaceNode(Session& session, const Machines& machines, bool json) 
   NodeReplacement replacement(session, machines);
   FULMAR_RETURN_IF_ERROR(replacement.Run());
   if (!json) {
-    std::cout << (replacement.plan().empty() ? "no replica is left at " : machines.new_node + " has replaced ")
+    std::cout << (replacement.replaced().empty() ? "no replica is left at " : machines.new_node + " has replaced ")
               << machines.old_node << "; stop what still runs there\n";
     return absl::OkStatus();
   }
   nlohmann::ordered_json replaced = nlohmann::ordered_json::array();
-  for (const Succession& one : replacement.plan()) {
+  for (const Succession& one : replacement.replaced()) {
     replaced.push_back(
         {{"log", one.old_replica.log()}, {"old", one.old_replica.replica()}, {"new", one.new_replica.replica()}});
   }
