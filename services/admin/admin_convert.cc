@@ -215,6 +215,7 @@ admin::v1::ShardStatus ToProto(const broker::ShardStatus& status) {
   log->set_disk_bytes(status.log.disk_bytes);
   log->set_pending_bytes(status.log.pending_bytes);
   log->set_space_exhausted(status.log.space_exhausted);
+  log->set_space_low(status.log.space_low);
   proto.set_index_disk_bytes(status.index.disk_bytes);
   proto.set_format_version(status.format_version);
   proto.set_topics(status.topics);

@@ -257,8 +257,9 @@ def _(context):
     half_read(server)
     fill_segments(server, "large")
 
-    server.ctl("topic", "delete", "large")
+    done = server.run_ctl("topic", "delete", "large")
 
+    check(done.returncode == 0 and "purged within 30 s" in done.stderr, done)
     until(lambda: "retention_removes_segments" in server.text(), MOVE_SECONDS, "its space is freed")
     same(deleted(server, "topic"), [], "what is kept")
     gets(server, "t", "g", "open")

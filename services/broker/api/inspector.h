@@ -11,15 +11,10 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/broker/api/hold_back.h"
+#include "services/broker/api/redrive_group.h"
 #include "services/broker/api/shard.h"
 
 namespace fulmar::broker {
-
-// The progress of this group says which dead letters were sent again. It belongs to no application, so its lag is
-// nobody's.
-inline bool IsRedriveGroup(const std::string& name) {
-  return name == "FULMAR_REDRIVE" || name.ends_with("%FULMAR_REDRIVE");
-}
 
 // A look at a shard that changes nothing. The fields are explained in protos/fulmar/admin/v1/insight.proto.
 // Threads: only inside the callback of Shard::Inspect(). The shard does nothing else meanwhile, so each list
