@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "services/admin/lookup_convert.h"
+#include "services/broker/api/redrive_group.h"
 #include "services/common/base/status.h"
 
 namespace fulmar::admin {
@@ -42,7 +43,7 @@ absl::StatusOr<std::vector<broker::LetterPlace>> PlacesOn(std::string_view shard
 
 index::GroupDefinition RedriveGroup(std::string_view name_space) {
   index::GroupDefinition group;
-  group.name = absl::StrCat(name_space, name_space.empty() ? "" : "%", "FULMAR_REDRIVE");
+  group.name = broker::RedriveGroupOf(name_space);
   group.order = index::DeliveryOrder::kConcurrent;
   group.retry = {.max_attempts = 1000, .delays = {absl::Seconds(1)}};
   return group;

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/broker/api/redrive_group.h"
 #include "services/common/base/status.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/readers.h"
@@ -16,8 +17,6 @@ namespace fulmar::ctl {
 namespace {
 
 using admin::v1::AdminService;
-
-constexpr char kMarksGroup[] = "FULMAR_REDRIVE";  // Its progress says what was sent, so a second run goes on there.
 
 struct MergeArguments {
   std::string name;
@@ -85,7 +84,7 @@ absl::StatusOr<std::set<std::string>> GroupsOf(Session& session, const std::vect
     FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, /*group=*/"", topic));
     for (const auto& subscription : all.subscriptions()) groups.insert(subscription.group());
   }
-  groups.erase(kMarksGroup);
+  std::erase_if(groups, broker::IsRedriveGroup);
   return groups;
 }
 
