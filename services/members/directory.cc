@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/common/net/host_port.h"
 
 namespace fulmar::members {
 namespace {
@@ -61,7 +62,10 @@ std::string Printed(const v1::Stored& stored) {
   return text;
 }
 
-std::string HostOf(const std::string& address) { return address.substr(0, address.rfind(':')); }
+std::string HostOf(const std::string& address) {
+  const absl::StatusOr<common::HostPort> parsed = common::ParseHostPort(address);
+  return parsed.ok() ? parsed->host : address;
+}
 
 }  // namespace
 
