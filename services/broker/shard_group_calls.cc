@@ -120,6 +120,20 @@ void ShardImpl::SaveOffset(ClientRef client, std::string group, QueueName queue,
   WhenGroupKnown(group, topic, std::move(save));
 }
 
+void ShardImpl::EndConsumedElsewhere(ConsumedElsewhere command, Done<GroupPlace> done) {
+  const std::string group = command.group, topic = command.queue.topic;
+  auto end = [this, command = std::move(command), done = std::move(done)](const absl::StatusOr<Group*>& found) mutable {
+    if (!found.ok()) return std::move(done)(found.status());
+    const absl::StatusOr<GroupPlace> place = member_queues_.EndConsumedElsewhere(**found, command);
+    if (!place.ok() || !place->was_moved || context_.options.progress_flush_interval > absl::ZeroDuration())
+      return std::move(done)(place);
+    progress_.WhenKept([place, done = std::move(done)](const absl::Status& kept) mutable {
+      std::move(done)(kept.ok() ? place : kept);
+    });
+  };
+  WhenGroupKnown(group, topic, std::move(end));
+}
+
 void ShardImpl::LockQueues(ClientRef client, std::string group, std::vector<QueueName> queues,
                            Done<std::vector<QueueName>> done) {
   When(Need::kServe, [this, client = std::move(client), group = std::move(group), queues = std::move(queues),

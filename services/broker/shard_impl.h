@@ -119,6 +119,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void DescribeMembers(std::string group, Done<std::vector<GroupMember>> done) override;
   void TakeQueue(TakeQueueCommand command, Done<int64_t> done) override;
   void SaveOffset(ClientRef client, std::string group, QueueName queue, int64_t offset, DoneStatus done) override;
+  void EndConsumedElsewhere(ConsumedElsewhere command, Done<GroupPlace> done) override;
   void LockQueues(ClientRef client, std::string group, std::vector<QueueName> queues, Done<std::vector<QueueName>> done) override;
   void UnlockQueues(ClientRef client, std::string group, std::vector<QueueName> queues) override;
   void SendBack(FailedMessage message, DoneStatus done) override;

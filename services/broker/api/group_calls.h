@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -60,6 +61,28 @@ struct TakeQueueCommand {
   bool only_asks = false;  // the caller may be a tool: it gets the same answer, but nothing changes
 };
 
+// Where a group is in one queue.
+struct GroupPlace {
+  std::optional<int64_t> cursor;  // nothing: the group has no place there yet
+  int64_t end = 0;                // of the queue
+  int64_t done = 0;               // offsets, also those below the cursor. New messages do not change it
+  int64_t acknowledged = 0;       // as in the group's balance, so no reset lowers it
+  bool has_members = false;       // in any topic
+  bool was_moved = false;         // The command that this answers was carried out.
+};
+// Ends messages that the group has consumed in another cluster. Without a cursor and ranges, it only asks.
+struct ConsumedElsewhere {
+  ClientRef client;
+  std::string group;
+  QueueName queue;
+  int64_t done = 0;                                      // as the caller has last seen it in the GroupPlace
+  std::optional<int64_t> cursor = {};                    // everything below it
+  std::vector<std::pair<int64_t, int64_t>> ranges = {};  // beyond messages that the group still needs; ascending
+
+  // It bounds the size of the group's progress, and a step of the shard. The caller keeps the ranges short.
+  static constexpr int64_t kMostLeftOpen = 10'000;
+};
+
 // A message that a member could not consume.
 struct FailedMessage {
   ClientRef client;
@@ -115,6 +138,9 @@ class GroupCalls {
   // Everything below `offset` is done. An offset below the last one takes the group back.
   // Errors: IllegalOffset (it is above the end of the queue, or would undo a reset).
   virtual void SaveOffset(ClientRef client, std::string group, QueueName queue, int64_t offset, DoneStatus done) = 0;
+  // Changes nothing if the group has members, or is no longer where the caller has seen it. Messages of the ranges stay
+  // open if they follow an open one of their message group, or more than kMostLeftOpen others.
+  virtual void EndConsumedElsewhere(ConsumedElsewhere command, Done<GroupPlace> done) = 0;
 
   // Answers those queues that the client may work on alone from now on (QueueLocks).
   virtual void LockQueues(ClientRef client, std::string group, std::vector<QueueName> queues,

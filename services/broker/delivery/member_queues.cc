@@ -8,6 +8,7 @@
 #include "services/broker/api/unnamed_client.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/group_start.h"
+#include "services/broker/queue/ordered_queue.h"
 #include "services/common/base/error_fields.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -222,6 +223,7 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   if (IsFromElsewhere(*queue, client, offset)) return false;
   // Such a library means no seek: it is late, or another member has gone on meanwhile.
   if (client.remembers_offset && place < cursor && members_.MayHave(group)) return false;
+  if (place < cursor && place <= queue->loan.pulled_to() && queue->loan.IsInLeap(place)) return false;
   // Late words of a member whose queue has gone to receivers.
   if (!queue->loan.IsLent(context_) &&
       (queue->progress.flights() > 0 || (place < cursor && !clients_.MembersOf(group.definition.name).empty()))) {
@@ -243,14 +245,57 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   if (place > queue->progress.cursor()) {
     const int64_t acknowledged = queue->progress.counts().ended[index::Outcome::kAcknowledged];
     queue->progress.Commit(place);  // what receivers were done with above it stays done
+    queue->loan.leap_ = {place, queue->progress.cursor()};
     if (queue->progress.counts().ended[index::Outcome::kAcknowledged] > acknowledged)
       queue->subscription.failures.NoteFinished(client.client_id, /*attempt=*/1);
     queue->subscription.activity.NoteSettlement(context_.NowMs());
   } else {
     queue->ResetTo(context_, place);
+    queue->loan.leap_ = {};
   }
   changes_.Changed(*queue);
   return true;
+}
+
+GroupPlace MemberQueues::PlaceOf(const Group& group, const Queue& queue) {
+  const std::string& name = group.definition.name;
+  const auto is_member = [this](uint64_t client) { return !clients_.IsGuest(client); };
+  GroupPlace place{.cursor = std::nullopt,
+                   .end = queue.counters.next,
+                   .has_members = members_.Has(name) || std::ranges::any_of(clients_.NumbersOf(name), is_member)};
+  const SubscribedQueue* const own = Find(group, queue, {});
+  if (own == nullptr || !own->writes.is_worth_keeping()) return place;
+  place.cursor = own->progress.cursor();
+  place.done = place.end - own->progress.Lag(place.end);
+  place.acknowledged = own->progress.counts().ended[index::Outcome::kAcknowledged];
+  return place;
+}
+
+absl::StatusOr<GroupPlace> MemberQueues::EndConsumedElsewhere(Group& group, const ConsumedElsewhere& command) {
+  FULMAR_ASSIGN_OR_RETURN(const Queue* const stored, FindQueue(context_, command.queue.topic, command.queue.queue));
+  FULMAR_RETURN_IF_ERROR(CheckReadsByOffset(context_.state, group.definition.name, *stored));
+  const GroupPlace before = PlaceOf(group, *stored);
+  if (before.has_members || before.done != command.done || (!command.cursor && command.ranges.empty())) return before;
+  if (!command.ranges.empty() && command.ranges.back().second > before.end) {
+    return errors::IllegalOffset(
+        absl::StrCat("offset ", command.ranges.back().second, " is above the end of the queue, ", before.end));
+  }
+  if (command.cursor > before.cursor)
+    FULMAR_RETURN_IF_ERROR(Save(group, command.queue, command.client, *command.cursor).status());
+  FULMAR_ASSIGN_OR_RETURN(SubscribedQueue* const queue, Enter(group, command.queue, command.client));
+  GroupQueue& progress = queue->progress;
+  for (const auto& [begin, end] : command.ranges) {
+    if (progress.Lag(begin) > ConsumedElsewhere::kMostLeftOpen) break;
+    if (OrderedQueue* const ordered = progress.ordered()) {
+      ordered->MarkHeadsDone({begin, end});
+    } else {
+      progress.MarkAllDone({begin, end});
+    }
+    changes_.Changed(*queue);
+  }
+  GroupPlace after = PlaceOf(group, *stored);
+  after.was_moved = true;
+  return after;
 }
 
 // ---- pulls
@@ -284,6 +329,7 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
     return Elsewhere(consumes ? queue.counters.min : queue.counters.next);
   }
   Loan& loan = loans_[KeyOf(*own)];
+  if (pull.offset != own->loan.pulled_to()) own->loan.leap_ = {};
   if (!pull.lacks_place && IsFromElsewhere(*own, pull.client, pull.offset)) Moved(*own);
   loan.given_to = std::max(loan.given_to, own->progress.cursor());
   FULMAR_RETURN_IF_ERROR(Lend(*own, loan, pull.client,
@@ -587,6 +633,7 @@ void MemberQueues::Moved(SubscribedQueue& queue) {
 void MemberQueues::Moved(SubscribedQueue& queue, ResetFence::Old old) {
   consumers_.KeepStart(queue.subscription);
   KeepPlace(queue);
+  queue.loan.leap_ = {};
   if (!loans_.contains(KeyOf(queue)) && !members_.MayHave(*queue.subscription.group)) return;
   Loan& loan = loans_[KeyOf(queue)];
   const int64_t place = queue.progress.cursor();

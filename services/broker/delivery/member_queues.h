@@ -57,6 +57,7 @@ class MemberQueues {
   absl::StatusOr<int64_t> Take(Group& group, const QueueName& name, const ClientRef& client);
   // True: the progress has changed.
   absl::StatusOr<bool> Save(Group& group, const QueueName& name, const ClientRef& client, int64_t offset);
+  absl::StatusOr<GroupPlace> EndConsumedElsewhere(Group& group, const ConsumedElsewhere& command);
   bool Lock(Group& group, const QueueName& name, const ClientRef& client);
   void Unlock(const std::string& group, const QueueName& name, const ClientRef& client);
   // What Take() would answer. Changes nothing.
@@ -135,6 +136,7 @@ class MemberQueues {
     int64_t may_pause_until_ms = 0;  // an application that saves no offset must get its messages all the same
     int64_t tell_at_ms = INT64_MAX;  // of the reset, if it has not pulled by then
   };
+  GroupPlace PlaceOf(const Group& group, const Queue& queue);
   bool WasGiven(const Loan& loan, const std::string& group, const ClientRef& client, int64_t offset) const;
   static constexpr ResetFence::Old kUnknownOffsets{.lowest = -1, .highest = INT64_MAX};
   static ResetFence::Old OffsetsIn(const Loan& loan);

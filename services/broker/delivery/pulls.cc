@@ -204,8 +204,8 @@ absl::StatusOr<std::vector<index::QueueEntry>> Pulls::Choose(Waiting& pull, cons
     if (!chosen.empty() && bytes + SizeOfMessage(context_, entry) > max_bytes) break;
     if (own != nullptr) own->progress.NoteGap(std::max(pull.next, queue.counters.min), entry.offset);
     pull.missing += entry.offset - std::exchange(pull.next, entry.offset + 1);
-    // Receivers were done with some messages behind the first open one.
-    if (own != nullptr && entry.offset >= own->progress.cursor() && own->progress.Done(entry.offset)) continue;
+    // Receivers or the mirror have ended some messages after the first open one.
+    if (own != nullptr && (entry.offset >= own->progress.cursor() ? own->progress.Done(entry.offset) : own->loan.IsInLeap(entry.offset))) continue;
     if (!command.archives && ExpiredByTopic(topic, entry.store_time_ms, wall_ms)) {
       PassOver(own, entry.offset, Why::kExpired);
     } else if (may_stop && !command.filter.takes_all() && MustStop(command, *own, entry.offset, {.tag_hash = entry.tag_hash})) {

@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "services/broker/base/shard_context.h"
+#include "services/index/progress.h"
 
 namespace fulmar::broker {
 
@@ -20,10 +21,15 @@ class QueueLoan {
   // Where the last answer has told the member to go on, or -1. The member may still work on what lies below.
   int64_t pulled_to() const { return pulled_to_; }
 
+  // Others can have ended messages after those that the member still needs. When it finishes these, the cursor leaps
+  // over its next offset. The messages in that leap are not for it, unless it seeks them.
+  bool IsInLeap(int64_t offset) const { return offset >= leap_.begin && offset < leap_.end; }
+
   // Returns the state for progress that replaces this one. The loan goes on, but nothing of it was pulled.
   QueueLoan ForNewProgress() const {
     QueueLoan next = *this;
     next.pulled_to_ = -1;
+    next.leap_ = {};
     return next;
   }
 
@@ -39,6 +45,7 @@ class QueueLoan {
 
   int64_t until_ms_ = 0;
   int64_t pulled_to_ = -1;
+  index::OffsetRange leap_;
   bool has_reader_ = false;
 };
 

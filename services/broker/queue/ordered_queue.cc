@@ -176,6 +176,12 @@ bool OrderedQueue::MarkDone(int64_t offset, index::Outcome how) {
   return true;
 }
 
+void OrderedQueue::MarkHeadsDone(index::OffsetRange range) {
+  for (int64_t offset = range.begin; offset < range.end && PassUpTo(offset + 1); ++offset) {
+    if (IsNext(offset)) MarkDone(offset);
+  }
+}
+
 void OrderedQueue::SkipGap(int64_t begin, int64_t end) {
   if (begin == front()) {
     index::Outcomes& ended = tally().counts.ended;

@@ -95,6 +95,10 @@ class OrderedQueue : public GroupQueue {
   bool MayBeOutAtLastLeader(int64_t offset) const;
   void NoteSettledAtLastLeader(int64_t offset);
 
+  // Ends the messages of the range, except those that follow an open one of their message group. Each costs a look-up in the index, and so does each
+  // message between the front and the range.
+  void MarkHeadsDone(index::OffsetRange range);
+
   // ---- GroupQueue
   // Of a message behind others it is a note: it counts when they are done. Made while it is held, it stays; else it ends with the
   // invisible time, unless the predecessors end by then as dead letters. An acknowledgement also ends when a predecessor is delivered.

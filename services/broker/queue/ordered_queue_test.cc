@@ -61,6 +61,16 @@ TEST_F(OrderedQueueTest, AReceiveTakesDifferentMessageGroupsBeforeMoreOfTheSame)
   EXPECT_THAT(Take(5), IsEmpty());
 }
 
+TEST_F(OrderedQueueTest, ARangeEndsExceptForWhatFollowsAnOpenMessageOfItsGroup) {
+  Have({1, 0, 2, 1, 0, 2, 3});
+
+  queue.MarkHeadsDone({2, 6});
+
+  queue.Audit(7);
+  EXPECT_EQ(queue.Lag(7), 4);
+  EXPECT_THAT(Take(9), ElementsAre(0, 1, 6, 3));
+}
+
 TEST_F(OrderedQueueTest, AnAcknowledgementBehindAnOpenMessageCountsWithIt) {
   Have({1, 1, 1});
   Take(3);

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <map>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -69,6 +70,13 @@ class GroupCallsTest : public testing::Test {
     world_.shard->SaveOffset({.client_id = client}, "g", {topic, 0}, offset, Answers(answer));
     return world_.Await(answer).status();
   }
+  absl::StatusOr<GroupPlace> EndConsumed(int64_t done, std::optional<int64_t> cursor,
+                                         std::vector<std::pair<int64_t, int64_t>> ranges = {}) {
+    std::optional<absl::StatusOr<GroupPlace>> answer;
+    world_.shard->EndConsumedElsewhere({{.client_id = "mirror"}, "g", {"t", 0}, done, cursor, std::move(ranges)},
+                                       [&](absl::StatusOr<GroupPlace> result) { answer = std::move(result); });
+    return world_.Await(answer);
+  }
   absl::Status SendBack(const Delivered& failed, int32_t level = 0, int32_t max_retries = -1) {
     std::optional<absl::StatusOr<bool>> answer;
     world_.shard->SendBack(FailedMessage{.client = {.client_id = "a"},
@@ -102,6 +110,47 @@ class GroupCallsTest : public testing::Test {
   ShardWorld world_{11};
   std::map<std::pair<uint64_t, std::string>, int> told_;
 };
+
+// ---- what was consumed in another cluster
+
+TEST_F(GroupCallsTest, AGroupGetsOnlyWhatItHasNotConsumedElsewhere) {
+  SendTo(0, {"0", "1", "2", "3", "4", "5"});
+
+  const GroupPlace place = EndConsumed(/*done=*/0, /*cursor=*/1, {{2, 4}}).value();
+
+  EXPECT_TRUE(place.was_moved && !place.has_members);
+  EXPECT_EQ(std::tuple(place.cursor, place.end, place.done, place.acknowledged), std::tuple(1, 6, 3, 3));
+  Join("a", 1);
+  EXPECT_EQ(Bodies(Pull("a", Take("a").value())), (Strings{"1", "4", "5"}));
+}
+
+TEST_F(GroupCallsTest, AMemberWhoseSaveLetsTheCursorLeapGetsTheMessagesInBetweenOnlyIfItSeeksThem) {
+  SendTo(0, {"first"});
+  SendTo(0, Strings(100, "consumed"));
+  SendTo(0, {"last"});
+  ASSERT_TRUE(EndConsumed(/*done=*/0, /*cursor=*/0, {{1, 101}}).ok());
+  Join("a", 1);
+  const int64_t next = Pull("a", Take("a").value())->next_offset;
+  ASSERT_LT(next, 101);
+
+  ASSERT_TRUE(Save("a", 1).ok() && Save("a", next).ok());
+
+  EXPECT_EQ(Bodies(Pull("a", next)), Strings{"last"});
+  EXPECT_EQ(Bodies(Pull("a", 100)), (Strings{"consumed", "last"}));
+}
+
+TEST_F(GroupCallsTest, NothingEndsForAGroupThatHasMembersOrHasGoneOn) {
+  SendTo(0, {"0", "1", "2"});
+  ASSERT_TRUE(Save("tool", 1).ok());
+
+  EXPECT_FALSE(EndConsumed(/*done=*/0, /*cursor=*/3).value().was_moved);
+  EXPECT_FALSE(EndConsumed(/*done=*/1, std::nullopt, {{2, 4}}).ok());
+  Join("a", 1);
+  const GroupPlace place = EndConsumed(/*done=*/1, /*cursor=*/3).value();
+
+  EXPECT_TRUE(place.has_members && !place.was_moved);
+  EXPECT_EQ(place.done, 1);
+}
 
 // ---- members
 

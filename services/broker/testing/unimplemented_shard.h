@@ -55,6 +55,9 @@ class UnimplementedShard : public Shard {
                   DoneStatus done) override {
     std::move(done)(Lacks("SaveOffset"));
   }
+  void EndConsumedElsewhere(ConsumedElsewhere /*command*/, Done<GroupPlace> done) override {
+    std::move(done)(Lacks("EndConsumedElsewhere"));
+  }
   void LockQueues(ClientRef /*client*/, std::string /*group*/, std::vector<QueueName> /*queues*/,
                   Done<std::vector<QueueName>> done) override {
     std::move(done)(Lacks("LockQueues"));
