@@ -78,11 +78,13 @@ constexpr CodeName kRequests[] = {
     {kRecallMessage, "RECALL_MESSAGE"},
     {kQueryAssignment, "QUERY_ASSIGNMENT"},
     {kSetMessageRequestMode, "SET_MESSAGE_REQUEST_MODE"},
+    {kUpdateAndCreateStaticTopic, "UPDATE_AND_CREATE_STATIC_TOPIC"},
     {kPopMessage, "POP_MESSAGE"},
     {kAckMessage, "ACK_MESSAGE"},
     {kChangeInvisibleTime, "CHANGE_MESSAGE_INVISIBLETIME"},
     {kStoreCopies, "STORE_COPIES"},
     {kListOrigins, "LIST_ORIGINS"},
+    {kEndConsumedCopies, "END_CONSUMED_COPIES"},
 };
 
 template <size_t kSize>

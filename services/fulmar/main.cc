@@ -181,8 +181,9 @@ void AddMirrorCommand(CLI::App& app, int& exit_code) {
   CLI::App* status = command->add_subcommand("status", "Show how far the mirror is. Use the same mirror.data as for the mirror");
   status->add_option("--wait", arguments->wait_seconds, "Wait up to so many seconds until Fulmar has all that RocketMQ has now")->transform(AsSeconds)->check(CLI::PositiveNumber);
   CLI::Option* const final = status->add_flag("--final", arguments->how.final, "Succeed only if RocketMQ may be turned off");
-  status->add_option("--group", arguments->how.group, "Count only the messages that this consumer group would lack")->excludes(final);
+  status->add_option("--group", arguments->how.group, "Count only the messages that this consumer group would lack or get again")->excludes(final);
   status->add_option("--accept-loss", arguments->how.accepted_loss, "Succeed although up to so many messages will not be copied")->check(CLI::NonNegativeNumber);
+  status->add_option("--accept-repeats", arguments->how.accepted_repeats, "Succeed although groups would get up to so many messages again")->check(CLI::NonNegativeNumber)->excludes(final);
   status->add_option("--output", arguments->output, "text or json")->check(CLI::IsMember({"text", "json"}));
   for (CLI::App* const each : {command, check, status}) {
     each->add_option("--config", arguments->config, "Configuration file (YAML); see fulmar config --describe")->check(CLI::ExistingFile);

@@ -26,11 +26,11 @@ bool IsPull(const classic::Frame& request) {
   return request.code == classic::kPullMessage || request.code == classic::kLitePullMessage;
 }
 
-// The mirror looks itself which of its copies were stored, and KeptEnds repeats the ends of transactions in their
+// The mirror looks itself what its requests have changed, and KeptEnds repeats the ends of transactions in their
 // order. A repeated pop could get messages after its client has stopped waiting.
 bool MayRepeat(const classic::Frame& request) {
-  return request.code != classic::kStoreCopies && request.code != classic::kEndTransaction &&
-         request.code != classic::kPopMessage;
+  return request.code != classic::kStoreCopies && request.code != classic::kEndConsumedCopies &&
+         request.code != classic::kEndTransaction && request.code != classic::kPopMessage;
 }
 
 // Clients wait only a second for locks. Java's then closes its connection, and so leaves its groups on all shards.

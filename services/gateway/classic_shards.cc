@@ -23,6 +23,7 @@ enum class Reach { kNamed, kAll, kInTurn, kHoldersInTurn, kFinder, kHolder, kAny
 Reach ReachOf(int32_t code) {
   switch (code) {
     case classic::kUpdateAndCreateTopic:
+    case classic::kUpdateAndCreateStaticTopic:
     case classic::kQueryTopicConsumeByWho:
     case classic::kConsumeMessageDirectly:
       return Reach::kHolder;
@@ -63,6 +64,7 @@ Reach ReachOf(int32_t code) {
     case classic::kUnlockBatchMessageQueue:
     case classic::kStoreCopies:
     case classic::kListOrigins:
+    case classic::kEndConsumedCopies:
       return Reach::kNamed;
     default:
       return Reach::kAny;

@@ -183,6 +183,12 @@ def _(trial, names):
     same(trial.bodies(), [])
     same(client.end(number, asked=True), SUCCESS)
     same(trial.bodies(), [b"asked"])
+    # Clients take the transaction's id from a message with this property. If they send it on, it is no half message.
+    delivered = trial.pulled()[0].properties
+    same(delivered["TRAN_MSG"].lower(), "true")
+    trial.store(b"sent on", **delivered)
+    trial.store(b"half again", **delivered | {"TRAN_MSG": "true"})
+    same(trial.bodies(), [b"asked", b"sent on"])
 
 
 @probe("transactional message", "refused", "DELAY")
@@ -389,10 +395,19 @@ def _(trial, names):
         refused(trial.update_topic(perm=permission), "permission")
 
 
-@probe("topic", "refused", "queue.type")
+@probe("topic", "refused", "cleanup.policy")
 def _(trial, names):
     for name in names:
         refused(trial.update_topic(attributes=f"+{name}=1"), name)
+
+
+@probe("topic", "no effect", "queue.type")
+def _(trial, names):
+    refused(trial.update_topic(attributes="+queue.type=1"), "queue.type")
+    for kind in ("SimpleCQ", "BatchCQ"):
+        same(trial.update_topic(attributes=f"+queue.type={kind}"), (SUCCESS, ""))
+    trial.store(batch_of([(b"a", {}), (b"b", {})]), batch="true")
+    same(trial.bodies(), [b"a", b"b"])
 
 
 @probe("topic", "no effect", "order")
@@ -403,6 +418,7 @@ def _(trial, names):
 
 
 @probe("group", "honoured", "consumeEnable")
+@probe("group", "differs", "retryMaxTimes")
 def _(trial, names):
     policy = {"type": "CUSTOMIZED", "customizedRetryPolicy": {"next": [HOUR_MS, HOUR_MS, 1000]}}
     trial.store()

@@ -52,6 +52,8 @@ absl::Status TakeAttributes(std::string_view attributes, TopicDefinition& topic)
   for (const std::string_view each : absl::StrSplit(attributes, ',', absl::SkipWhitespace())) {
     const std::pair<std::string_view, std::string_view> parts = absl::StrSplit(each, absl::MaxSplits('=', 1));
     if (parts.first == "+lite.topic.expiration") continue;  // An idle channel costs nothing, so none expires.
+    // These say only how RocketMQ indexes a batch.
+    if (each == "+queue.type=SimpleCQ" || each == "+queue.type=BatchCQ") continue;
     const auto type =
         std::find_if(kTypes.begin(), kTypes.end(), [&parts](const TypeName& one) { return one.name == parts.second; });
     if (parts.first != absl::StrCat("+", kTypeAttribute) || type == kTypes.end())
@@ -298,10 +300,12 @@ void DeleteTopic(common::Executor& loop, index::DefinitionStore& definitions, co
 
 void AddAdminTopicCalls(Calls& calls, index::DefinitionStore& definitions, const broker::Traffic& traffic) {
   const Core& core = calls.core();
-  AddAdminCall(calls, kUpdateAndCreateTopic, "UPDATE_AND_CREATE_TOPIC",
-               [&core, &definitions](const Call& call, Reply reply) {
-                 UpdateTopic(core, definitions, call.fields(), std::move(reply));
-               });
+  const auto update = [&core, &definitions](const Call& call, Reply reply) {
+    UpdateTopic(core, definitions, call.fields(), std::move(reply));
+  };
+  AddAdminCall(calls, kUpdateAndCreateTopic, "UPDATE_AND_CREATE_TOPIC", update);
+  // A static topic keeps its queues while brokers come and go. Here, every topic does that.
+  AddAdminCall(calls, kUpdateAndCreateStaticTopic, "UPDATE_AND_CREATE_STATIC_TOPIC", update);
   AddAdminCall(calls, kUpdateAndCreateTopicList, "UPDATE_AND_CREATE_TOPIC_LIST",
                [&core, &definitions](const Call& call, Reply reply) {
                  UpdateTopics(core, definitions, call, std::move(reply));

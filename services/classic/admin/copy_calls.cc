@@ -10,6 +10,7 @@
 #include "services/broker/state/message_ttl.h"
 #include "services/classic/admin/admin_call.h"
 #include "services/classic/wire/batch.h"
+#include "services/classic/wire/json_body.h"
 #include "services/classic/wire/stored_message.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -30,6 +31,62 @@ std::string PropertiesOfCopy(std::string_view text) {
     if (!absl::c_linear_search(kOver, each.name)) AppendProperty(kept, each.name, each.value);
   }
   return kept;
+}
+
+bool IsOffset(const nlohmann::json& value) { return value.is_number_unsigned() && value.get<int64_t>() >= 0; }
+
+absl::Status TakeRanges(const nlohmann::json& ranges, broker::ConsumedElsewhere& command) {
+  constexpr int64_t kMost = kMaxBatchEntries;
+  const absl::Status wrong =
+      errors::BadRequest(absl::StrCat("expected ascending ranges such as [[6,9]], with at most ", kMost, " offsets"));
+  if (!ranges.is_array()) return wrong;
+  int64_t offsets = 0, last = 0;
+  for (const nlohmann::json& range : ranges) {
+    if (!range.is_array() || range.size() != 2 || !IsOffset(range[0]) || !IsOffset(range[1])) return wrong;
+    const auto [begin, end] = command.ranges.emplace_back(range[0].get<int64_t>(), range[1].get<int64_t>());
+    if (begin < std::exchange(last, end) || end <= begin || end - begin > kMost - offsets) return wrong;
+    offsets += end - begin;
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<broker::ConsumedElsewhere> ConsumedOf(const Call& call) {
+  FULMAR_RETURN_IF_ERROR(call.caller.CheckAdmin("END_CONSUMED_COPIES"));
+  broker::ConsumedElsewhere command;
+  command.client = call.session->client();
+  FULMAR_ASSIGN_OR_RETURN(command.group, call.fields().Required("consumerGroup"));
+  FULMAR_ASSIGN_OR_RETURN(command.queue.topic, call.fields().Required("topic"));
+  FULMAR_ASSIGN_OR_RETURN(command.queue.queue, call.fields().Int("queueId"));
+  FULMAR_RETURN_IF_ERROR(call.caller.CheckConsume(command.group, command.queue.topic));
+  FULMAR_ASSIGN_OR_RETURN(const nlohmann::json body, ParseJsonBody(call.request.body.view(), "what was consumed"));
+  for (const char* const name : {"done", "cursor"}) {
+    if (body.contains(name) && !IsOffset(body[name]))
+      return errors::BadRequest(absl::StrCat("expected a whole number from 0 as '", name, "'"));
+  }
+  if (body.contains("done")) command.done = body["done"].get<int64_t>();
+  if (body.contains("cursor")) command.cursor = body["cursor"].get<int64_t>();
+  if (body.contains("ranges")) FULMAR_RETURN_IF_ERROR(TakeRanges(body["ranges"], command));
+  return command;
+}
+
+Answer PlaceAnswer(const broker::GroupPlace& place) {
+  nlohmann::json answer = {{"end", place.end},
+                           {"done", place.done},
+                           {"acknowledged", place.acknowledged},
+                           {"hasMembers", place.has_members},
+                           {"wasMoved", place.was_moved}};
+  if (place.cursor) answer["cursor"] = *place.cursor;
+  return JsonAnswer(answer);
+}
+
+void EndConsumed(const Core& core, const Call& call, Reply reply) {
+  absl::StatusOr<broker::ConsumedElsewhere> command = ConsumedOf(call);
+  if (!command.ok()) return std::move(reply)(ErrorAnswer(command.status()));
+  using Place = absl::StatusOr<broker::GroupPlace>;
+  core.shard.EndConsumedElsewhere(*std::move(command),
+                                  OnLoop<Place>(core.loop, [reply = std::move(reply)](const Place& place) mutable {
+                                    std::move(reply)(place.ok() ? PlaceAnswer(*place) : ErrorAnswer(place.status()));
+                                  }));
 }
 
 class Copies {
@@ -156,6 +213,8 @@ void AddCopyCalls(Calls& calls, SendLimits limits) {
   const auto copies = std::make_shared<Copies>(calls.core(), std::move(limits));
   calls.Add(kStoreCopies, [copies](const Call& call, Reply reply) { copies->Store(call, std::move(reply)); });
   calls.Add(kListOrigins, [copies](const Call& call, Reply reply) { copies->List(call, std::move(reply)); });
+  calls.Add(kEndConsumedCopies,
+            [&core = calls.core()](const Call& call, Reply reply) { EndConsumed(core, call, std::move(reply)); });
 }
 
 }  // namespace fulmar::classic

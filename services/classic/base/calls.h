@@ -17,6 +17,7 @@
 #include "services/classic/base/answer.h"
 #include "services/classic/base/held_calls.h"
 #include "services/classic/base/session.h"
+#include "services/classic/wire/cluster_name.h"
 #include "services/classic/wire/frame.h"
 #include "services/common/security/access_control.h"
 #include "services/common/security/guess_turns.h"
@@ -37,7 +38,7 @@ struct Core {
   common::Random& random;
   security::AccessControl* access = nullptr;  // null: everybody may do everything
   std::string shard_name;                     // the broker name that clients are told
-  std::string cluster = "DefaultCluster";
+  std::string cluster = kDefaultClusterName;
   std::string advertised;  // HOST:PORT that clients are told; empty: the address that each has connected to
   bool auto_create_topics = true;
   int32_t auto_create_queues = 4;

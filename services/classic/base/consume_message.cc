@@ -98,6 +98,13 @@ void SetBody(const broker::MessageView& message, bool is_compressed, std::string
   }
 }
 
+// Copies of such messages have another type, but still name the producer group.
+bool IsOfTransaction(const broker::MessageView& message, const SystemFields& system) {
+  const std::string_view hidden = system.classic.properties;
+  return message.type == kTransaction || (hidden.find(property::kProducerGroup) != hidden.npos &&
+                                          !FindProperty(ParseProperties(hidden), property::kProducerGroup).empty());
+}
+
 void WriteProperties(const broker::MessageView& message, const SystemFields& system, const DeliveredFrom& from,
                      std::string& text) {
   text.clear();
@@ -119,6 +126,7 @@ void WriteProperties(const broker::MessageView& message, const SystemFields& sys
     if (name != broker::kRetriesProperty) AppendProperty(text, name, value);
   }
   text.append(system.classic.properties);
+  if (IsOfTransaction(message, system)) AppendProperty(text, property::kHalf, property::kHalfWhenDelivered);
   AppendProperty(text, property::kChannel, system.channel);  // after the user's, because the last of a name counts
   AppendProperty(text, kRegionProperty, "DefaultRegion");    // without one, Java consumers drop their message traces
   if (text.size() > kMaxPropertyBytes) text = FitProperties(text, kMaxPropertyBytes);
@@ -155,8 +163,8 @@ enum class PropertyRank { kNeededByClient, kOfProducer, kOfServer };
 PropertyRank RankOf(const Property& each) {
   if (each.name == property::kUniqueKey || each.name == property::kTags || each.name == property::kRetryTopic)
     return PropertyRank::kNeededByClient;
-  const bool is_added =
-      each.name == property::kCluster || each.name == kRegionProperty || each.name == property::kOriginMessageId;
+  const bool is_added = each.name == property::kCluster || each.name == kRegionProperty ||
+                        each.name == property::kOriginMessageId || each.name == property::kHalf;
   return is_added ? PropertyRank::kOfServer : PropertyRank::kOfProducer;
 }
 

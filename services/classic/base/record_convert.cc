@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -138,10 +137,6 @@ void WriteUserOf(const std::vector<Property>& properties, MessageType type, int3
 }
 
 }  // namespace
-
-bool IsHalf(const std::vector<Property>& properties) {
-  return absl::EqualsIgnoreCase(FindProperty(properties, property::kHalf), "true");
-}
 
 absl::StatusOr<RecordToSend> ToRecord(const SentMessage& sent, const SendLimits& limits, absl::Time now,
                                       broker::BodyDigester& digester, common::Random& random) {

@@ -68,9 +68,6 @@ absl::StatusOr<RecordToSend> ToUndigestedRecord(const SentMessage& sent, const S
                                                 common::Random& random, RecordScratch& scratch,
                                                 broker::NewRecords& records);
 
-// Whether the properties make it a half message.
-bool IsHalf(const std::vector<Property>& properties);
-
 // What only classic clients know of a message: this field of the record's system properties. The official protocol has
 // no such number, and its clients skip it.
 inline constexpr uint32_t kClassicField = 1000;

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "services/classic/send/reply_calls.h"
+#include "services/classic/wire/cluster_name.h"
 #include "services/classic/wire/route_json.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -29,6 +29,9 @@ absl::Status CheckRetryRoute(const security::Caller& caller, std::string_view to
   const std::string_view group = topic.substr(kRetryPrefix.size());
   return group.find('_') == group.npos ? caller.CheckGroup(group) : caller.CheckNeed(security::Need::kGroup, "");
 }
+
+// RocketMQ Streams creates these topics itself, but only if they have no route. It asks exactly as a consumer does.
+bool IsOfStreams(std::string_view topic) { return topic.ends_with("-shuffleTopic") || topic.ends_with("-stateTopic"); }
 
 class Routes {
  public:
@@ -77,7 +80,8 @@ class Routes {
     using Found = absl::StatusOr<index::TopicDefinition>;
     // A dead-letter topic is made only for a group that exists, and the mirror has no other way to get one.
     const bool is_ordinary = !topic.starts_with(index::kDeadLetterPrefix);
-    const bool is_tool = is_ordinary && asker.session->is_tool(), foresees = is_ordinary && !is_tool && IsForeseeable();
+    const bool is_tool = is_ordinary && (asker.session->is_tool() || IsOfStreams(topic));
+    const bool foresees = is_ordinary && !is_tool && IsForeseeable();
     auto answer = OnLoop<Found>(loop_, [this, asker, foresees, reply = std::move(reply)](Found found) mutable {
       if (foresees && absl::IsNotFound(found.status())) found.emplace().queues = options_.auto_create_queues;
       std::move(reply)(found.ok() ? RouteOf(*found, asker) : ErrorAnswer(found.status()));

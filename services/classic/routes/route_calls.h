@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "services/classic/base/calls.h"
+#include "services/classic/wire/cluster_name.h"
 #include "services/registry/route_source.h"
 
 namespace fulmar::classic {
@@ -14,7 +15,7 @@ namespace fulmar::classic {
 inline constexpr std::string_view kTemplateTopic = "TBW102";
 
 struct RouteOptions {
-  std::string cluster = "DefaultCluster";
+  std::string cluster = kDefaultClusterName;
   bool auto_create_topics = true;
   int32_t auto_create_queues = 4;
   // Clients send everything to this server: it is the shard `own_shard`, or, if that is empty, passes on what they say.

@@ -18,7 +18,7 @@ struct Directory final : registry::ShardDirectory {
 
   void FindTopic(const std::string& name,
                  absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) override {
-    if (name == "absent") return std::move(done)(errors::TopicNotFound("topic 'absent' does not exist"));
+    if (name.starts_with("absent")) return std::move(done)(errors::TopicNotFound("topic 'absent' does not exist"));
     std::move(done)(topic);
   }
   std::vector<registry::ShardPlace> Shards(const std::vector<std::string>& names) override {
@@ -65,6 +65,12 @@ TEST_F(RouteCallsTest, AMissingTopicHasTheRouteThatItWillGetExceptForTools) {
   session_->SetTool();
 
   EXPECT_EQ(Route("absent"), "code 17");
+}
+
+TEST_F(RouteCallsTest, AMissingTopicOfStreamsHasNoRoute) {
+  AddRouteCalls(calls_, loop_, directory_, {.takes_everything = true, .own_shard = "shard-0"});
+
+  EXPECT_EQ(Route("absent-shuffleTopic"), "code 17");
 }
 
 // The number of a replica stays, whoever leads: SuggestedBroker() sends clients with older routes to the new leader.

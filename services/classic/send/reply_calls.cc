@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/classic/base/record_convert.h"
+#include "services/classic/wire/cluster_name.h"
 #include "services/classic/wire/message_id.h"
 #include "services/classic/wire/properties.h"
 #include "services/classic/wire/send_header.h"
@@ -94,8 +95,6 @@ void PassOn(const Core& core, const Clients& clients, const Call& call, Reply re
 }
 
 }  // namespace
-
-std::string ReplyTopicOf(std::string_view cluster) { return absl::StrCat(cluster, "_REPLY_TOPIC"); }
 
 void AddReplyCalls(Calls& calls, const Clients& clients) {
   for (const RequestCode code : {kSendReplyMessage, kSendReplyMessageV2}) {

@@ -1,17 +1,10 @@
 #ifndef FULMAR_CLASSIC_REPLY_CALLS_H_
 #define FULMAR_CLASSIC_REPLY_CALLS_H_
 
-#include <string>
-#include <string_view>
-
 #include "services/classic/base/calls.h"
 #include "services/classic/base/clients.h"
 
 namespace fulmar::classic {
-
-// The topic that a consumer sends its reply to. It is only a name: a reply goes straight to the client that waits for
-// it, and is stored nowhere.
-std::string ReplyTopicOf(std::string_view cluster);
 
 // SEND_REPLY_MESSAGE, SEND_REPLY_MESSAGE_V2: passes a reply on to the producer that made the request. If that producer
 // is not connected here, the answer makes the client try another broker.

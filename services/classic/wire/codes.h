@@ -67,12 +67,14 @@ enum RequestCode : int32_t {
   kRecallMessage = 370,
   kQueryAssignment = 400,
   kSetMessageRequestMode = 401,
+  kUpdateAndCreateStaticTopic = 513,
   kPopMessage = 200050,
   kAckMessage = 200051,
   kChangeInvisibleTime = 200053,
   // Our own (copy_calls.h):
   kStoreCopies = 31001,
   kListOrigins = 31002,
+  kEndConsumedCopies = 31003,
   // What the server asks of a client, on the client's connection:
   kCheckTransactionState = 39,
   kNotifyConsumerIdsChanged = 40,

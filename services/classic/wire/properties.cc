@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "absl/strings/match.h"
+
 namespace fulmar::classic {
 namespace {
 
@@ -33,6 +35,12 @@ std::string_view FindProperty(const std::vector<Property>& properties, std::stri
   const auto found =
       std::find_if(properties.rbegin(), properties.rend(), [name](const Property& each) { return each.name == name; });
   return found == properties.rend() ? std::string_view() : found->value;
+}
+
+bool IsHalf(const std::vector<Property>& properties) {
+  const std::string_view value = FindProperty(properties, property::kHalf);
+  if (value == property::kHalfWhenDelivered) return FindProperty(properties, property::kCluster).empty();
+  return absl::EqualsIgnoreCase(value, "true");
 }
 
 void AppendProperty(std::string& text, std::string_view name, std::string_view value) {

@@ -23,6 +23,8 @@ std::vector<Property> ParseProperties(std::string_view text);
 void ParseProperties(std::string_view text, std::vector<Property>& properties);
 // Empty: absent. Of a repeated name the last value counts.
 std::string_view FindProperty(const std::vector<Property>& properties, std::string_view name);
+// Whether the properties make it a half message.
+bool IsHalf(const std::vector<Property>& properties);
 void AppendProperty(std::string& text, std::string_view name, std::string_view value);
 
 // Names that have a meaning for clients or for us.
@@ -44,6 +46,9 @@ inline constexpr std::string_view kChannel = "__LITE_TOPIC";
 inline constexpr std::string_view kLightQueues = "INNER_MULTI_DISPATCH";  // RocketMQ repeats a channel there
 inline constexpr std::string_view kPriority = "_SYS_MSG_PRIORITY_";
 inline constexpr std::string_view kHalf = "TRAN_MSG";
+// Consumers take the id of a transaction from a message that has kHalf. They ignore the case of its value, and
+// producers write "true". So this spelling shows that a message was delivered, and is no half one when it is sent on.
+inline constexpr std::string_view kHalfWhenDelivered = "True";
 inline constexpr std::string_view kProducerGroup = "PGROUP";
 inline constexpr std::string_view kCheckAfterSeconds = "CHECK_IMMUNITY_TIME_IN_SECONDS";
 inline constexpr std::string_view kTransactionId = "__transactionId__";

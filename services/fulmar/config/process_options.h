@@ -7,6 +7,7 @@
 
 #include "services/archive/archive_options.h"
 #include "services/broker/api/client_times.h"
+#include "services/classic/wire/cluster_name.h"
 #include "services/classic/wire/delay_levels.h"
 #include "services/common/options/options.h"
 #include "services/mirror/mirror_options.h"
@@ -18,6 +19,11 @@ namespace fulmar {
 struct AutoNoneOrHostPort {
   bool Holds(const std::string& value) const { return value == "auto" || value == "none" || common::ParseHostPort(value).ok(); }
   std::string Describe(common::OptionFormat) const { return "auto, none or HOST:PORT"; }
+};
+
+struct IsClusterName {
+  bool Holds(const std::string& value) const { return classic::IsClusterName(value); }
+  std::string Describe(common::OptionFormat) const { return classic::kClusterNameRule; }
 };
 
 template <>
@@ -44,6 +50,8 @@ struct AreDelayLevels : common::option_checks::Any {
          "Second port of a standalone server, for classic clients that expect their name server there. It serves the same "       \
          "as server.listen. auto: 127.0.0.1:9876 if that is free. Unless this is none, standalone servers, registries and "       \
          "brokers also serve classic clients two below each of their ports (the VIP port), if that is free.")                     \
+  OPTION(std::string, cluster_name, classic::kDefaultClusterName, IsClusterName(), kRestart,                                      \
+         "The name by which classic clients and mqadmin know the cluster. Give all registries and brokers the same.")             \
   OPTION(std::string, metrics, "127.0.0.1:9464", HostPortOrEmpty(), kRestart,                                                     \
          "Address of the HTTP port for Prometheus (/metrics) and simple health checks (/healthz). Empty: none.")                  \
   OPTION(std::string, advertise, "", HostPortOrEmpty(), kRestart,                                                                 \

@@ -14,7 +14,8 @@ namespace fulmar {
 inline std::map<std::string, std::string> AsRocketMqSettings(const ProcessOptions& options) {
   const auto flag = [](bool is_on) { return is_on ? "true" : "false"; };
   const auto ms = [](absl::Duration time) { return absl::StrCat(absl::ToInt64Milliseconds(time)); };
-  return {{"brokerId", "0"},
+  return {{"brokerClusterName", options.server.cluster_name},
+          {"brokerId", "0"},
           {"brokerRole", "SYNC_MASTER"},
           {"flushDiskType", "SYNC_FLUSH"},
           {"aclEnable", flag(!options.security.acl.empty())},

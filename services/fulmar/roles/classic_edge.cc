@@ -44,6 +44,7 @@ classic::Core CoreOf(Process& process, common::Executor& loop, broker::Shard& sh
           .random = process.machine().random,
           .access = &process.access(),
           .shard_name = options.broker.shard,
+          .cluster = options.server.cluster_name,
           .advertised = options.server.advertise,
           .auto_create_topics = options.definitions.auto_create_topics,
           .auto_create_queues = options.definitions.auto_create_queues,

@@ -45,9 +45,7 @@ class FactSampler : public std::enable_shared_from_this<FactSampler> {
 
 std::map<std::string, std::string> ClassicSettingsOf(Process& process, const classic::Core& core) {
   std::map<std::string, std::string> settings = AsRocketMqSettings(process.options());
-  settings.insert({{"brokerClusterName", core.cluster},
-                   {"brokerName", core.shard_name},
-                   {"listenPort", absl::StrCat(process.server().port())}});
+  settings.insert({{"brokerName", core.shard_name}, {"listenPort", absl::StrCat(process.server().port())}});
   return settings;
 }
 

@@ -80,11 +80,12 @@ ClassicRegistry::Part::Part(ClassicRegistry& all, common::EventLoop& loop, regis
   const bool is_gateway = TakesEverything(options);
   calls.Add(classic::kGetRouteInfoByTopic,
             classic::RouteHandler(loop, *all.directory_,
-                                  {.auto_create_topics = options.definitions.auto_create_topics,
+                                  {.cluster = options.server.cluster_name,
+                                   .auto_create_topics = options.definitions.auto_create_topics,
                                    .auto_create_queues = options.definitions.auto_create_queues,
                                    .takes_everything = is_gateway,
                                    .advertised = ToldAddress(options)}));
-  classic::AddNameServerCalls(calls, loop, definitions, "DefaultCluster",
+  classic::AddNameServerCalls(calls, loop, definitions, options.server.cluster_name,
                               [&all](const classic::Session& session) { return all.BrokersFor(session); });
   calls.HoldUntil(classic::kGetRouteInfoByTopic, [&all](const classic::Call& call, absl::Duration came) {
     return all.HasWaitedForShards(came) || all.NeedsNoOtherShards(call);
@@ -191,7 +192,7 @@ void ClassicRegistry::PassMessage(classic::Call call, classic::Reply reply) {
   if (!header.ok()) return std::move(reply)(classic::ErrorAnswer(header.status()));
   // The end of a transaction goes where it began, without the topic, and must reach the shard. With this answer, the
   // producer sends the message to another broker: the shard itself.
-  if (classic::FindProperty(classic::ParseProperties(header->properties), classic::property::kHalf) == "true")
+  if (classic::IsHalf(classic::ParseProperties(header->properties)))
     return std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("transactions begin at the shard itself")));
   using Found = absl::StatusOr<index::TopicDefinition>;
   directory_->FindTopic(
