@@ -3,8 +3,8 @@ fulmar_library(fulmar_classic_caller COLD SRCS caller.cc loose_json.cc DEPS fulm
 
 # Copies a RocketMQ cluster: a client of both sides, which knows nothing of the broker.
 fulmar_library(fulmar_mirror COLD
-  SRCS broker_settings.cc checkpoint.cc commands.cc definitions.cc differences.cc fulmar_target.cc leftovers.cc mirror.cc origin.cc plan.cc positions.cc queue_reader.cc report.cc
-       rocketmq_source.cc topic_copy.cc verdict.cc
+  SRCS broker_settings.cc checkpoint.cc commands.cc definitions.cc differences.cc fulmar_target.cc leftovers.cc mirror.cc origin.cc plan.cc positions.cc queue_reader.cc
+       queue_scan.cc report.cc rocketmq_source.cc topic_copy.cc verdict.cc
   DEPS fulmar_classic_caller)
 
 # Says whether a cluster can move, and converts its files. yaml-cpp throws.

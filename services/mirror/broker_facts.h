@@ -22,6 +22,7 @@ struct ConnectedGroup {
 // How one broker of RocketMQ is set up, and who uses it.
 struct BrokerFacts {
   BrokerSettings settings;
+  bool hides_producers = false;  // It is too old to list them.
   std::map<std::string, ConnectedGroup> producers = {}, consumers = {};
   std::set<std::pair<std::string, std::string>> popped = {};  // groups and topics that mqadmin has set to POP
 };

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "services/classic/wire/cluster_name.h"
 #include "services/classic/wire/delay_levels.h"
 
 namespace fulmar::mirror {
@@ -32,6 +33,8 @@ struct SettingRule {
 
 constexpr int64_t kMsOfDay = 86'400'000, kHoursOfCentury = 876'600;
 constexpr SettingRule kSettingRules[] = {
+    {"brokerClusterName", ValueType::kText, When::kOther, "scripts that name the cluster would find no broker",
+     "server.cluster_name"},
     {"messageDelayLevel", ValueType::kLevels, When::kOther, "delayed messages and retries would come at other times",
      "broker.delay.levels"},
     {"fileReservedTime", ValueType::kNumber, When::kMore, "messages would be deleted earlier", "broker.retention.time",
@@ -73,6 +76,8 @@ constexpr SettingRule kSettingRules[] = {
     {"aclEnable", ValueType::kSwitch, When::kNever},
     {"authenticationEnabled", ValueType::kSwitch, When::kNever},
     {"authorizationEnabled", ValueType::kSwitch, When::kNever},
+    {"authenticationMetadataProvider", ValueType::kText, When::kNever},
+    {"authorizationMetadataProvider", ValueType::kText, When::kNever},
     {"traceTopicEnable", ValueType::kSwitch, When::kNever},
 };
 
@@ -127,6 +132,9 @@ Finding FindingOf(const SettingRule& rule, const SettingValues& all, const std::
   if (rule.type == ValueType::kNumber && (NumberOf(theirs) < rule.least || NumberOf(theirs) > rule.most))
     return Decision(id, absl::StrCat(text, "; choose a value for ", rule.key, ", which takes ", rule.least, rule.unit,
                                      " to ", rule.most, rule.unit));
+  if (rule.type == ValueType::kText && !classic::IsClusterName(theirs))  // Only that text has a key.
+    return Decision(id,
+                    absl::StrCat(text, "; choose a value for ", rule.key, ", which takes ", classic::kClusterNameRule));
   const std::string value = absl::StrCat(theirs, rule.unit);
   return {Finding::Kind::kSetting, id, absl::StrCat(text, "; set ", rule.key, " to ", Shown(rule, value)),
           std::string(rule.key), value};
@@ -167,6 +175,14 @@ bool IsOn(const BrokerSettings& settings, const std::string& name) {
   return absl::EqualsIgnoreCase(SettingIn(settings, name), "true");
 }
 
+bool StoresUsers(const BrokerSettings& settings) {
+  return IsOn(settings, "authenticationEnabled") || !SettingIn(settings, "authenticationMetadataProvider").empty();
+}
+
+bool StoresPolicies(const BrokerSettings& settings) {
+  return IsOn(settings, "authorizationEnabled") || !SettingIn(settings, "authorizationMetadataProvider").empty();
+}
+
 bool Matters(std::string_view name) { return RuleOf(name) != nullptr; }
 
 // RocketMQ removes blanks only from texts. With one after a number it keeps its default, and after "true" it reads
@@ -197,7 +213,7 @@ Findings CompareSettings(const std::vector<BrokerSettings>& rocketmq, const std:
   for (const SettingRule& rule : kSettingRules)
     CompareSetting(rule, ValuesOf(rule, rocketmq), ValuesOf(rule, fulmar), findings);
   const auto has_users = [](const BrokerSettings& settings) {
-    return IsOn(settings, "aclEnable") || IsOn(settings, "authenticationEnabled");
+    return IsOn(settings, "aclEnable") || StoresUsers(settings);
   };
   if (std::ranges::any_of(rocketmq, has_users) && !std::ranges::all_of(fulmar, has_users))
     findings.insert({Finding::Kind::kSetting, "security.acl",

@@ -22,6 +22,10 @@ BrokerSettings ParseBrokerSettings(std::string_view text);
 std::string_view SettingIn(const BrokerSettings& settings, const std::string& name);
 bool IsOn(const BrokerSettings& settings, const std::string& name);
 
+// Whether the broker keeps the users or the policies of ACL 2.0. It may leave it to a proxy to check them.
+bool StoresUsers(const BrokerSettings& settings);
+bool StoresPolicies(const BrokerSettings& settings);
+
 // Whether CompareSettings() or the conversion of users looks at this setting.
 bool Matters(std::string_view name);
 

@@ -32,11 +32,14 @@ struct Place {
   bool operator==(const Place&) const = default;
 };
 
-// Where the mirror has put a group.
-struct Moved {
+// Where the mirror has put a group. The maps of numbers are by "shard/queue".
+struct GroupNote {
   int64_t consumed = 0;                    // the sum of its positions in RocketMQ then
-  std::map<std::string, int64_t> to = {};  // by "shard/queue"
-  bool operator==(const Moved&) const = default;
+  std::map<std::string, int64_t> to = {};  // Target::GroupPlace::done
+  // Target::GroupPlace::acknowledged, so that what consumers add is noticed. It is missing while the mirror adds to it.
+  std::map<std::string, int64_t> acknowledged = {};
+  Positions passed = {};  // the highest positions in RocketMQ that were taken over
+  bool operator==(const GroupNote&) const = default;
 };
 
 // What the mirror notes of a topic. It may be old: what was copied after `places` lies in Fulmar after `ends`.
@@ -44,13 +47,17 @@ struct Checkpoint {
   std::map<SourceQueue, Place> places;
   std::map<std::string, int64_t> ends;      // by "shard/queue"
   std::map<std::string, TargetMark> lasts;  // the same; all that was copied up to `places` lies up to these
-  std::map<std::string, Moved> moved;       // by group
+  std::map<std::string, GroupNote> groups;
+  bool has_requests = false;  // Some of its messages ask for a reply.
 
   std::string ToText() const;
   // Errors: InvalidArgument.
   static absl::StatusOr<Checkpoint> Parse(std::string_view text);
   bool operator==(const Checkpoint&) const = default;
 };
+
+// The name of a topic or group may be too long for a file, and comes from another server.
+std::string FileNameOf(std::string_view name);
 
 }  // namespace fulmar::mirror
 

@@ -61,6 +61,7 @@ absl::StatusOr<Mirror::Options> OptionsOf(const MirrorOptions& given, common::Fi
       .topics = given.topics,
       .from_ms = absl::ToUnixMillis(from),
       .dir = given.data + "/topics",
+      .moved_dir = given.data + "/moved",
       .threads = static_cast<size_t>(given.threads),
       .skip = {}};
   for (const std::string& text : given.skip) {
@@ -145,6 +146,7 @@ absl::Status Run(const MirrorOptions& options) {
   const common::SystemClock clock;
   FULMAR_ASSIGN_OR_RETURN(Mirror::Options checked, OptionsOf(options, files, clock.Now()));
   FULMAR_RETURN_IF_ERROR(files.MakeDirs(checked.dir));
+  FULMAR_RETURN_IF_ERROR(files.MakeDirs(checked.moved_dir));
   const auto lock = files.Lock(options.data + "/lock");
   if (absl::IsUnavailable(lock.status()))
     return absl::UnavailableError(

@@ -20,10 +20,10 @@ absl::StatusOr<Caller::Options> SourceOf(const MirrorOptions& options);
 
 struct StatusOptions {
   bool json = false;
-  absl::Duration wait;        // at most so long, until Fulmar has all that RocketMQ has now
-  bool final = false;         // whether RocketMQ may be turned off
-  std::string group;          // only what this group would lack counts
-  int64_t accepted_loss = 0;  // messages
+  absl::Duration wait;                              // at most so long, until Fulmar has all that RocketMQ has now
+  bool final = false;                               // whether RocketMQ may be turned off
+  std::string group;                                // only what this group would lack or get again counts
+  int64_t accepted_loss = 0, accepted_repeats = 0;  // messages
 };
 // `fulmar mirror status`: prints how far the mirror with this folder is. Errors: what keeps it from working, or from
 // being complete after the wait.

@@ -41,7 +41,7 @@ std::string GroupSettings(const std::string& name, const std::string& json, Find
   if (says("consumeEnable", false)) settings.push_back("suspended: true");
   if (const std::string_view channels = classic::ChannelsOf(config); channels != "shared")
     settings.push_back(absl::StrCat("channels: ", channels));
-  if (config.contains("retryMaxTimes")) {
+  if (config.contains("retryMaxTimes") && NumberIn(config, "retryMaxTimes") != kDefaultRetries) {
     const int64_t retries = NumberIn(config, "retryMaxTimes"),
                   kept = std::clamp<int64_t>(retries, 0, kMostAttempts - 1);
     settings.push_back(absl::StrCat("max-attempts: ", kept + 1));

@@ -58,8 +58,25 @@ void JudgeClients(std::string_view kind, const std::string& name, const Connecte
         "and let it begin by time or at the end");
 }
 
+Finding AboutRetries(const std::string& name, SourceGroup::Retries retries) {
+  const char* const effect =
+      retries == SourceGroup::Retries::kLeftOut
+          ? "It has classic consumers, so both are left out; if it also has gRPC consumers, give it max-attempts and "
+            "retry-delays"
+          : "Both are taken over; if it has classic consumers, remove max-attempts and retry-delays from it";
+  return Decision(absl::StrCat("group:", name, ":retries"),
+                  absl::StrCat("group '", name,
+                               "' has its own retryMaxTimes or groupRetryPolicy, which RocketMQ ignores for classic "
+                               "consumers and Fulmar does not. ",
+                               effect));
+}
+
 void JudgeBroker(const Plan& plan, const BrokerFacts& broker, Findings& findings) {
   const auto moves = [&plan](const std::string& topic) { return plan.topics.contains(topic); };
+  if (broker.hides_producers)
+    findings.insert(Decision("producers",
+                             "RocketMQ lists its producers only since 4.9.4, so their clients were not checked; make "
+                             "sure that none is a Java client from before 4.3"));
   for (const auto& [name, group] : broker.producers) JudgeClients("producer", name, group, findings);
   for (const auto& [name, group] : broker.consumers) {
     if (plan.groups.contains(name) || std::ranges::any_of(group.topics, moves))
@@ -92,6 +109,7 @@ Findings DifferencesOf(const Plan& plan, const std::map<std::string, BrokerFacts
   }
   for (const auto& [name, group] : plan.groups) {
     for (const std::string& setting : group.not_kept) findings.insert(NotKept("group", name, setting));
+    if (group.retries != SourceGroup::Retries::kNoMatter) findings.insert(AboutRetries(name, group.retries));
   }
   return findings;
 }

@@ -158,20 +158,24 @@ absl::StatusOr<Target::Page> FulmarTarget::Origins(const TargetQueue& queue, int
   return page;
 }
 
-absl::StatusOr<std::optional<int64_t>> FulmarTarget::Position(const std::string& group, const TargetQueue& queue) {
-  const Request request{.code = classic::kQueryConsumerOffset,
-                        .fields = {{"consumerGroup", group}, {"setZeroIfNotFound", "false"}},
-                        .expected = {classic::kQueryNotFound}};
+absl::StatusOr<Target::GroupPlace> FulmarTarget::EndConsumed(const std::string& group, const TargetQueue& queue,
+                                                             const Consumed& consumed) {
+  nlohmann::json body = {{"done", consumed.done}, {"ranges", consumed.ranges}};
+  if (consumed.cursor) body["cursor"] = *consumed.cursor;
+  const Request request{.code = classic::kEndConsumedCopies,
+                        .fields = {{"consumerGroup", group}},
+                        .body = body.dump(),
+                        .expected = {classic::kRequestCodeNotSupported}};
   FULMAR_ASSIGN_OR_RETURN(const classic::Frame answer, CallAbout(queue, request));
-  if (answer.code == classic::kQueryNotFound) return std::optional<int64_t>();
-  FULMAR_ASSIGN_OR_RETURN(const int64_t offset, answer.fields.Number("offset"));
-  return std::optional(offset);
-}
-
-absl::Status FulmarTarget::SetPosition(const std::string& group, const TargetQueue& queue, int64_t offset) {
-  return CallAbout(queue,
-                   {classic::kUpdateConsumerOffset, {{"consumerGroup", group}, {"commitOffset", absl::StrCat(offset)}}})
-      .status();
+  if (answer.code != classic::kSuccess)
+    return absl::FailedPreconditionError("Fulmar is older than this mirror, and cannot take its positions; upgrade it");
+  FULMAR_ASSIGN_OR_RETURN(const nlohmann::json place, ParseLooseJson(answer.body.view(), "Fulmar's place of a group"));
+  return GroupPlace{.cursor = place.contains("cursor") ? std::optional(NumberIn(place, "cursor")) : std::nullopt,
+                    .end = NumberIn(place, "end"),
+                    .done = NumberIn(place, "done"),
+                    .acknowledged = NumberIn(place, "acknowledged"),
+                    .has_members = FlagIn(place, "hasMembers"),
+                    .was_moved = FlagIn(place, "wasMoved")};
 }
 
 }  // namespace fulmar::mirror

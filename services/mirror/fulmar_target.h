@@ -33,8 +33,8 @@ class FulmarTarget final : public Target {
   absl::StatusOr<int64_t> End(const TargetQueue& queue) override;
   absl::StatusOr<TargetMark> MarkAt(const TargetQueue& queue, int64_t offset) override;
   absl::StatusOr<Page> Origins(const TargetQueue& queue, int64_t offset) override;
-  absl::StatusOr<std::optional<int64_t>> Position(const std::string& group, const TargetQueue& queue) override;
-  absl::Status SetPosition(const std::string& group, const TargetQueue& queue, int64_t offset) override;
+  absl::StatusOr<GroupPlace> EndConsumed(const std::string& group, const TargetQueue& queue,
+                                         const Consumed& consumed) override;
 
  private:
   // Their addresses, by name.

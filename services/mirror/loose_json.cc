@@ -60,6 +60,8 @@ int64_t NumberIn(const nlohmann::json& object, const char* name) {
   return found != object.end() && found->is_number_integer() ? found->get<int64_t>() : 0;
 }
 
+bool FlagIn(const nlohmann::json& object, const char* name) { return object.contains(name) && object[name] == true; }
+
 std::map<std::string, int64_t> NumbersIn(const nlohmann::json& object, const char* name) {
   const nlohmann::json& members = ObjectIn(object, name);
   std::map<std::string, int64_t> numbers;

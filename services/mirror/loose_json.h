@@ -15,11 +15,12 @@ namespace fulmar::mirror {
 // Errors: InvalidArgument; `what` names the text.
 absl::StatusOr<nlohmann::json> ParseLooseJson(std::string_view text, std::string_view what);
 
-// Members of an object. One that is absent or has another type is empty, or 0.
+// Members of an object. One that is absent or has another type is empty, 0 or false.
 const nlohmann::json& ObjectIn(const nlohmann::json& object, const char* name);
 const nlohmann::json& ListIn(const nlohmann::json& object, const char* name);
 std::string TextIn(const nlohmann::json& object, const char* name);
 int64_t NumberIn(const nlohmann::json& object, const char* name);
+bool FlagIn(const nlohmann::json& object, const char* name);
 std::map<std::string, int64_t> NumbersIn(const nlohmann::json& object, const char* name);
 
 // The address of each broker's master, of brokers as name servers list them. Empty: it has none now.

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
 #include "services/common/encoding/crc32c.h"
@@ -15,15 +14,6 @@ namespace {
 constexpr absl::Duration kBetweenSurveys = absl::Seconds(2), kLongestBetweenCounts = absl::Seconds(20);
 // Between the turns of a topic: the longer nothing has come, the longer.
 constexpr absl::Duration kShortestPause = absl::Milliseconds(20), kLongestPause = absl::Seconds(1);
-
-// The name of a topic may be too long for a file, and comes from another server.
-std::string FileOf(const std::string& topic) {
-  std::string name = topic.substr(0, 200);
-  std::replace_if(
-      name.begin(), name.end(), [](char c) { return !absl::ascii_isalnum(static_cast<unsigned char>(c)) && c != '-'; },
-      '_');
-  return absl::StrCat(name, ".", absl::Hex(common::Crc32c(topic), absl::kZeroPad8), ".json");
-}
 
 struct PacedCopy {
   PacedCopy(TopicCopy::Options options, TopicCopy::Env env) : copy(std::move(options), env) {}
@@ -88,6 +78,8 @@ absl::Status Mirror::LookAtSource() {
   problem.Update(CheckHasChosen(plan, options_.topics));
   problem.Update(EnsureGroups(plan));
   if (problem.ok()) all_answered_ = began;
+  ++surveys_;
+  for (auto& [name, topic] : plan.topics) topic.survey = surveys_;
   if (problem.ok() && clock_.Steady() >= next_count_) CountAndCompare(plan, began);
   Publish({all_answered_, std::move(found.masters), std::move(plan)});
   return problem;
@@ -169,11 +161,11 @@ void Mirror::CopyTopics(size_t thread) {
     std::erase_if(copies, [&](const auto& copy) { return !survey->plan.topics.contains(copy.first); });
     for (const auto& [name, plan] : survey->plan.topics) {
       if (common::Crc32c(name) % options_.threads != thread || stop_.HasBeenNotified()) continue;
-      if (!copies.contains(name))
-        copies.try_emplace(
-            name,
-            TopicCopy::Options{name, absl::StrCat(options_.dir, "/", FileOf(name)), options_.from_ms, options_.skip},
-            env);
+      if (!copies.contains(name)) {
+        const std::string path = absl::StrCat(options_.dir, "/", FileNameOf(name), ".json");
+        copies.try_emplace(name, TopicCopy::Options{name, path, options_.moved_dir, options_.from_ms, options_.skip},
+                           env);
+      }
       PacedCopy& paced = copies.at(name);
       if (clock_.Steady() < paced.due) continue;
       const TopicProgress& progress = paced.copy.Turn(plan);

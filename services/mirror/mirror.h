@@ -29,7 +29,7 @@ class Mirror {
     Caller::Options source, target;
     std::vector<std::string> topics;  // empty: all
     int64_t from_ms = 0;
-    std::string dir;  // for checkpoints; it exists
+    std::string dir, moved_dir;  // for checkpoints, and for the files of groups that have moved; both exist
     size_t threads = 1;
     std::vector<Origin> skip;
   };
@@ -62,6 +62,7 @@ class Mirror {
   std::map<std::string, BrokerContents> brokers_;
   std::set<std::string> clusters_, groups_made_;
   absl::Time all_answered_;
+  int64_t surveys_ = 0;
   absl::Duration next_count_;
 
   mutable absl::Mutex mutex_;

@@ -1,6 +1,7 @@
 #include "services/mirror/plan.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -76,6 +77,36 @@ void AddQueues(SourceQueue queue, const SourceTopic& topic, TopicPlan& plan) {
   (topic.is_fifo && !IsOfGroup(queue.topic) ? plan.is_fifo : plan.has_other_type) = true;
   plan.is_lite |= topic.is_lite && !IsOfGroup(queue.topic);
   plan.not_kept.insert(topic.not_kept.begin(), topic.not_kept.end());
+}
+
+// Returns the settings of a group without its retries and their delays. Nothing: these are the defaults.
+std::optional<std::string> WithoutRetrySettings(const std::string& settings) {
+  nlohmann::json config = ParseLooseJson(settings, "").value_or(nlohmann::json::object());
+  const bool has_number = config.contains("retryMaxTimes") && NumberIn(config, "retryMaxTimes") != kDefaultRetries;
+  if (!has_number && classic::RetryDelaysOf(config).empty()) return std::nullopt;
+  config.erase("retryMaxTimes");
+  config.erase("groupRetryPolicy");
+  return config.dump();
+}
+
+// Only classic push consumers have a position in the topic %RETRY%GROUP.
+void SettleRetries(const std::map<std::string, BrokerContents>& brokers, const std::string& name, SourceGroup& group) {
+  const std::optional<std::string> without = WithoutRetrySettings(group.settings);
+  if (!without) return;
+  const auto is_of_retries = [&](const auto& position) {
+    return position.first.topic == absl::StrCat(kRetryPrefix, name);
+  };
+  for (const auto& [broker, contents] : brokers) {
+    const auto positions = contents.positions.find(name);
+    if (positions == contents.positions.end()) continue;
+    group.retries = SourceGroup::Retries::kKept;
+    if (!absl::c_any_of(positions->second, is_of_retries)) continue;
+    group.retries = SourceGroup::Retries::kLeftOut;
+    group.settings = *without;
+    for (const std::string& settings : std::exchange(group.settings_of_brokers, {}))
+      group.settings_of_brokers.insert(WithoutRetrySettings(settings).value_or(settings));
+    return;
+  }
 }
 
 // The groups that have a position in a topic of the plan or are bound to one, and with `all` the others, too.
@@ -164,6 +195,7 @@ Plan MakePlan(const std::map<std::string, BrokerContents>& brokers, const std::s
     return IsOfGroup(topic) || IsSystemTopic(topic, clusters) || brokers.contains(topic) ? "" : topic;
   });
   for (const auto& [broker, contents] : brokers) AddGroups(contents, /*all=*/chosen.empty(), plan);
+  for (auto& [name, group] : plan.groups) SettleRetries(brokers, name, group);
   add_topics([&](const std::string& topic, const BrokerContents& broker) {
     return IsOfGroup(topic) ? TargetOfGroupTopic(topic, broker, plan) : "";
   });

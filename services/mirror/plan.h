@@ -24,6 +24,8 @@ struct SourceTopic {
   bool is_lite = false;
 };
 
+inline constexpr int64_t kDefaultRetries = 16;  // of a group, on both sides
+
 struct SourceGroup {
   std::string settings;  // as JSON, without those of `not_kept`
   bool bans_broadcast = false;
@@ -31,6 +33,13 @@ struct SourceGroup {
   std::set<std::string> settings_of_brokers = {};  // in a plan: the settings of each broker
   std::string lite_topic = {};                     // to which RocketMQ has bound it
   bool gets_all_channels = false;
+  // RocketMQ applies a group's number of retries and their delays only to gRPC consumers, and Fulmar to all.
+  enum class Retries {
+    kNoMatter,  // They are the defaults, or the group has not consumed.
+    kKept,      // Nothing shows that it has classic consumers.
+    kLeftOut,   // It has classic push consumers.
+  };
+  Retries retries = Retries::kNoMatter;
 };
 
 // What one broker of RocketMQ has.
@@ -56,6 +65,7 @@ struct TopicPlan {
   bool is_fifo = false;                        // on some broker
   bool is_lite = false;                        // on some broker
   bool has_other_type = false;                 // on some broker
+  int64_t survey = 0;                          // counts the mirror's looks at RocketMQ
 
   // What the topic gets in Fulmar. Where a broker has it with another type, gRPC producers may send what a fifo topic
   // would refuse.
@@ -83,6 +93,10 @@ absl::Status CheckHasChosen(const Plan& plan, const std::vector<std::string>& ch
 
 inline constexpr std::string_view kChannelPositionsStay =
     "positions in its channels are not copied, so subscribers get all copied messages again unless they choose a start";
+
+inline constexpr std::string_view kRequestsMoveTogether =
+    "it has requests, and a reply reaches its requester only within one cluster; switch the producers of this topic "
+    "together with the consumers that reply";
 
 bool IsSystemGroup(std::string_view name);
 

@@ -24,6 +24,7 @@ absl::StatusOr<std::deque<Copy>> CopiesOf(const SourceQueue& queue, std::string_
     classic::AppendProperty(properties, classic::property::kMirrored, copy.origin.ToText());
     for (const classic::Property& each : classic::ParseProperties(message.properties)) {
       if (each.name != classic::property::kMirrored) classic::AppendProperty(properties, each.name, each.value);
+      copy.is_request |= each.name == classic::property::kReplyToClient;
     }
     if (properties.size() > classic::kMaxPropertyBytes)
       return absl::FailedPreconditionError("the properties of message " + copy.origin.ToText() +

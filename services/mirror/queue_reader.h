@@ -18,6 +18,7 @@ struct Copy {
   Origin origin;
   int64_t order_ms = 0;  // its time, but never before that of the message before it
   std::string bytes;     // a classic::StoredMessage that names its origin
+  bool is_request = false;
 };
 
 // Reads one queue of the source from its place on, and notices when that has lost messages or was made anew.

@@ -16,6 +16,39 @@ absl::Status ProblemIn(const nlohmann::json& object, const char* name = "problem
   return text.empty() ? absl::OkStatus() : absl::UnavailableError(text);
 }
 
+nlohmann::json JsonOf(const std::map<std::string, GroupProgress>& groups) {
+  nlohmann::json all = nlohmann::json::object();
+  for (const auto& [name, group] : groups) {
+    all[name] = {{"moved", group.has_moved},
+                 {"repeats", group.repeats},
+                 {"replayed", group.replayed},
+                 {"ahead", group.ahead},
+                 {"direct", group.direct}};
+  }
+  return all;
+}
+
+std::map<std::string, GroupProgress> GroupsIn(const nlohmann::json& topic) {
+  std::map<std::string, GroupProgress> groups;
+  for (const auto& [name, group] : ObjectIn(topic, "groups").items()) {
+    groups[name] = {FlagIn(group, "moved"), NumberIn(group, "repeats"), NumberIn(group, "replayed"),
+                    NumberIn(group, "ahead"), NumberIn(group, "direct")};
+  }
+  return groups;
+}
+
+// Empty: no group has moved yet.
+std::string SidesOfGroups(const std::map<std::string, Report::Topic>& topics) {
+  std::set<std::string> moved, others;
+  for (const auto& [name, topic] : topics) {
+    for (const auto& [group, progress] : topic.progress.groups) (progress.has_moved ? moved : others).insert(group);
+  }
+  if (moved.empty()) return "";
+  for (const std::string& group : moved) others.erase(group);
+  return absl::StrCat("groups that have moved: ", absl::StrJoin(moved, ", "),
+                      "\ngroups that have not: ", others.empty() ? "none" : absl::StrJoin(others, ", "), "\n");
+}
+
 std::string Ago(absl::Time time, absl::Time now) {
   if (time == absl::UnixEpoch()) return "not yet";
   return absl::StrCat(absl::FormatDuration(absl::Ceil(now - time, absl::Seconds(1))), " ago");
@@ -56,6 +89,7 @@ std::string Report::ToJson() const {
                   {"copied", progress.copied},
                   {"missed", progress.missed},
                   {"unreadable", progress.unreadable},
+                  {"groups", JsonOf(progress.groups)},
                   {"notes", progress.notes},
                   {"leftOut", progress.left_out},
                   {"completeMs", absl::ToUnixMillis(topic.complete)},
@@ -96,7 +130,8 @@ absl::StatusOr<Report> Report::Parse(std::string_view json) {
                       .missed = NumberIn(row.value(), "missed"),
                       .unreadable = NumberIn(row.value(), "unreadable"),
                       .left_out = NumbersIn(row.value(), "leftOut"),
-                      .problem = ProblemIn(row.value())};
+                      .problem = ProblemIn(row.value()),
+                      .groups = GroupsIn(row.value())};
     for (const nlohmann::json& note : ListIn(row.value(), "notes")) {
       if (note.is_string()) topic.progress.notes.push_back(note.get<std::string>());
     }
@@ -110,7 +145,7 @@ std::string Report::ToText(absl::Time now) const {
   std::string table =
       absl::StrFormat("brokers of RocketMQ: %s\n\n%-*s  %10s  %10s  %6s  %s\n", absl::StrJoin(brokers, ", "), width,
                       "TOPIC", "COPIED", "BEHIND", "GROUPS", "COMPLETE");
-  std::string notes;
+  std::string notes = SidesOfGroups(topics);
   for (const std::string& difference : differences) absl::StrAppend(&notes, difference, "\n");
   for (const auto& [name, topic] : topics) {
     const TopicProgress& progress = topic.progress;

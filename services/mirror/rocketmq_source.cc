@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "services/classic/wire/properties.h"
+#include "services/classic/wire/stored_message.h"
 #include "services/common/base/status.h"
 #include "services/mirror/loose_json.h"
 
@@ -25,7 +27,7 @@ ConnectedGroup GroupOfConsumers(const nlohmann::json& answer) {
   group.broadcasts = TextIn(answer, "messageModel") == "BROADCASTING";
   for (const nlohmann::json& subscription : ObjectIn(answer, "subscriptionTable")) {
     group.topics.insert(TextIn(subscription, "topic"));
-    group.has_filter_class |= subscription.contains("classFilterMode") && subscription["classFilterMode"] == true;
+    group.has_filter_class |= FlagIn(subscription, "classFilterMode");
   }
   return group;
 }
@@ -71,7 +73,8 @@ absl::StatusOr<nlohmann::json> RocketMqSource::Ask(const std::string& broker, co
 
 absl::StatusOr<BrokerFacts> RocketMqSource::FactsOf(const std::string& broker, const BrokerContents& contents) {
   FULMAR_ASSIGN_OR_RETURN(const classic::Frame config, Call(broker, {classic::kGetBrokerConfig}));
-  BrokerFacts facts{.settings = ParseBrokerSettings(config.body.view())};
+  BrokerFacts facts{.settings = ParseBrokerSettings(config.body.view()),
+                    .hides_producers = config.version < kVersionWithProducers};
   // Early versions of 4.9 do not answer a request that they do not know.
   const auto ask_since = [&](int32_t version, classic::RequestCode code) -> absl::StatusOr<nlohmann::json> {
     if (config.version < version) return nlohmann::json::object();
@@ -119,6 +122,19 @@ absl::StatusOr<Source::Pulled> RocketMqSource::Pull(const SourceQueue& queue, in
   FULMAR_ASSIGN_OR_RETURN(pulled.min, answer.fields.Number("minOffset"));
   FULMAR_ASSIGN_OR_RETURN(pulled.end, answer.fields.Number("maxOffset"));
   return pulled;
+}
+
+absl::StatusOr<bool> RocketMqSource::HasRequests(const SourceQueue& queue) {
+  constexpr int64_t kLookedAt = 32;  // RocketMQ answers a pull with no more.
+  FULMAR_ASSIGN_OR_RETURN(const Range range, RangeFrom(queue, 0));
+  if (range.size() == 0) return false;
+  FULMAR_ASSIGN_OR_RETURN(const Pulled pulled, Pull(queue, std::max(range.first, range.end - kLookedAt)));
+  for (std::string_view bytes = pulled.messages; !bytes.empty();) {
+    FULMAR_ASSIGN_OR_RETURN(const classic::StoredMessage message, classic::TakeStoredMessage(bytes));
+    if (!FindProperty(classic::ParseProperties(message.properties), classic::property::kReplyToClient).empty())
+      return true;
+  }
+  return false;
 }
 
 absl::StatusOr<int64_t> RocketMqSource::OffsetNear(const SourceQueue& queue, int64_t time_ms) {

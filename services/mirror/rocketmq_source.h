@@ -30,6 +30,8 @@ class RocketMqSource final : public Source {
 
   absl::StatusOr<BrokerContents> ContentsOf(const std::string& broker);
   absl::StatusOr<BrokerFacts> FactsOf(const std::string& broker, const BrokerContents& contents);
+  // Whether one of the queue's newest messages asks for a reply.
+  absl::StatusOr<bool> HasRequests(const SourceQueue& queue);
   absl::StatusOr<Pulled> Pull(const SourceQueue& queue, int64_t offset) override;
   absl::StatusOr<int64_t> OffsetNear(const SourceQueue& queue, int64_t time_ms) override;
   absl::StatusOr<Range> RangeFrom(const SourceQueue& queue, int64_t offset) override;

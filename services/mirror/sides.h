@@ -74,8 +74,25 @@ class Target {
   };
   virtual absl::StatusOr<Page> Origins(const TargetQueue& queue, int64_t offset) = 0;
 
-  virtual absl::StatusOr<std::optional<int64_t>> Position(const std::string& group, const TargetQueue& queue) = 0;
-  virtual absl::Status SetPosition(const std::string& group, const TargetQueue& queue, int64_t offset) = 0;
+  // Where a group is in a queue.
+  struct GroupPlace {
+    std::optional<int64_t> cursor = {};  // nothing: it has no place there yet
+    int64_t end = 0;                     // of the queue
+    int64_t done = 0;                    // offsets, also those below the cursor
+    int64_t acknowledged = 0;            // by consumers or by the mirror; no reset lowers it
+    bool has_members = false;
+    bool was_moved = false;  // by the call that this answers
+  };
+  struct Consumed {
+    int64_t done = 0;                    // Nothing changes if the group is elsewhere by now, or has members.
+    std::optional<int64_t> cursor = {};  // everything below it
+    // Beyond messages that the group still needs, with at most classic::kMaxBatchEntries offsets. Fulmar may leave some
+    // of them open.
+    std::vector<std::pair<int64_t, int64_t>> ranges = {};
+  };
+  // Ends these messages for the group. Without any, it only asks.
+  virtual absl::StatusOr<GroupPlace> EndConsumed(const std::string& group, const TargetQueue& queue,
+                                                 const Consumed& consumed) = 0;
 };
 
 }  // namespace fulmar::mirror

@@ -13,14 +13,12 @@
 #include "services/common/base/released_errors.h"
 #include "services/common/base/status.h"
 #include "services/common/base/status_fields.h"
-#include "services/mirror/positions.h"
 
 namespace fulmar::mirror {
 namespace {
 
 constexpr absl::Duration kTurn = absl::Seconds(1), kBetweenSaves = absl::Seconds(5);
-// Also when nothing has changed: a server that is killed forgets the positions of its last moment.
-constexpr absl::Duration kBetweenMoves = absl::Seconds(10);
+// A server that is killed forgets the positions of its last moment.
 constexpr absl::Duration kMayBeForgotten = absl::Seconds(3);
 constexpr size_t kBatchBytes = 1 << 20;
 constexpr size_t kMostFound = 10'000'000;  // 150 MB; only a lost checkpoint leads to so many
@@ -37,8 +35,8 @@ const TopicProgress& TopicCopy::Turn(const TopicPlan& plan) {
     progress_.problem = std::move(worked);
     GoBackToConfirmed();
     // If these groups are found further back, that is no reset.
-    for (const auto& [group, time] : moved_at_) {
-      if (time > began - kMayBeForgotten) checkpoint_.moved.erase(group);
+    for (const auto& [group, time] : put_at_) {
+      if (time > began - kMayBeForgotten) checkpoint_.groups[group].to.clear();
     }
   }
   Count(plan);
@@ -55,9 +53,9 @@ absl::Status TopicCopy::Work(const TopicPlan& plan) {
   if (!open_) FULMAR_RETURN_IF_ERROR(OpenTarget(plan));
   if (env_.clock.Steady() >= next_save_) FULMAR_RETURN_IF_ERROR(Save());
   FULMAR_RETURN_IF_ERROR(CopyMessages(plan));
-  const std::map<std::string, Positions> positions = PositionsOf(plan);
+  const PositionCopy::ByGroup positions = PositionsOf(plan);
   FULMAR_RETURN_IF_ERROR(Confirm());
-  return CopyPositions(positions);
+  return CopyPositions(plan, positions);
 }
 
 // Fulmar may have lost what it has acknowledged since. What it still has is found again.
@@ -140,7 +138,7 @@ absl::Status TopicCopy::OpenTarget(const TopicPlan& plan) {
     FULMAR_RETURN_IF_ERROR(FindCopies(queue));
     if (queue.writable) writable_.push_back(queue);
   }
-  next_move_ = {};
+  compared_survey_ = -1;
   open_ = true;
   return absl::OkStatus();
 }
@@ -238,6 +236,7 @@ absl::Status TopicCopy::StoreOldest(const TopicPlan& plan, std::vector<Lane>& la
   for (Lane& lane : lanes) {
     for (; !lane.read.empty() && lane.read.front().order_ms <= until_ms; lane.read.pop_front()) {
       if (!found_.empty()) found_.erase(HashOf(lane.read.front().origin));
+      checkpoint_.has_requests |= lane.read.front().is_request;
       lane.reader->Done(lane.read.front().origin);
     }
   }
@@ -297,8 +296,8 @@ absl::Status TopicCopy::WithRemedy(const absl::Status& refusal, std::span<const 
 
 // A position beyond the place where a queue was cut says nothing about the messages that came later, until the group
 // moves.
-std::map<std::string, Positions> TopicCopy::PositionsOf(const TopicPlan& plan) {
-  std::map<std::string, Positions> all = plan.positions;
+PositionCopy::ByGroup TopicCopy::PositionsOf(const TopicPlan& plan) {
+  PositionCopy::ByGroup all = plan.positions;
   for (auto& [queue, reader] : readers_) {
     Place& place = checkpoint_.places[queue];
     const std::optional<int64_t> cut = reader.TakeCut();
@@ -313,27 +312,51 @@ std::map<std::string, Positions> TopicCopy::PositionsOf(const TopicPlan& plan) {
         place.stale[group] = {saved, position->second};
       else
         place.stale.erase(group);
+      if (!cut) continue;
+      int64_t& passed = checkpoint_.groups[group].passed[queue];
+      passed = std::min(passed, *cut);
     }
   }
   return all;
 }
 
-absl::Status TopicCopy::CopyPositions(const std::map<std::string, Positions>& positions) {
-  if (positions == moved_to_ && progress_.copied == moved_at_copied_ && env_.clock.Steady() < next_move_)
-    return absl::OkStatus();
-  std::map<std::string, Moved> moved = checkpoint_.moved;
-  reset_.clear();
-  for (const TargetQueue& queue : queues_) {
-    FULMAR_ASSIGN_OR_RETURN(std::set<std::string> reset, MoveGroups(env_.target, queue, positions, moved));
-    reset_.merge(reset);
+// The status vouches for the time of a survey, so each survey is followed by a look at Fulmar.
+absl::Status TopicCopy::CopyPositions(const TopicPlan& plan, const PositionCopy::ByGroup& positions) {
+  if (positions == compared_ && plan.survey == compared_survey_) return absl::OkStatus();
+  const std::map<std::string, GroupNote> before = checkpoint_.groups;
+  const auto save = [this] { return checkpoint_.groups == saved_.groups ? absl::OkStatus() : Save(); };
+  const absl::StatusOr<bool> is_settled = positions_.Turn(queues_, positions, save);
+  for (const auto& [group, note] : checkpoint_.groups) {
+    if (!before.contains(group) || before.at(group).to != note.to) put_at_[group] = env_.clock.Steady();
   }
-  for (const auto& [group, where] : moved) {
-    if (std::exchange(checkpoint_.moved[group], where) != where) moved_at_[group] = env_.clock.Steady();
+  FULMAR_RETURN_IF_ERROR(is_settled.status());
+  compared_ = positions;
+  progress_.complete = progress_.complete && *is_settled;
+  compared_survey_ = progress_.complete ? plan.survey : -1;
+  return absl::OkStatus();
+}
+
+void TopicCopy::NoteGroups() {
+  progress_.groups = positions_.progress();
+  for (const auto& [name, group] : progress_.groups) {
+    const auto note = [this, &name = name](int64_t messages, const auto&... words) {
+      if (messages > 0) progress_.notes.push_back(absl::StrCat("group '", name, "' ", words...));
+    };
+    if (group.has_moved) {
+      note(group.repeats, "has moved to Fulmar, and still gets up to ", group.repeats,
+           " messages there that it has since consumed or skipped in RocketMQ. To let the mirror end them, delete ",
+           positions_.MovedFileOf(name));
+      continue;
+    }
+    note(group.repeats, "would get ", group.repeats,
+         " messages again, because they follow others that it has not consumed");
+    note(group.replayed, "was set back in Fulmar by ", group.replayed,
+         " messages, and stays there unless it consumes in RocketMQ");
+    note(group.ahead, "was set back in RocketMQ by ", group.ahead,
+         " messages that are done in Fulmar; let it consume them there, or reset it in Fulmar too");
+    note(group.direct, "has not moved yet, so it waits for ", group.direct,
+         " or more messages that were sent to Fulmar directly");
   }
-  moved_to_ = positions;
-  moved_at_copied_ = progress_.copied;
-  next_move_ = env_.clock.Steady() + kBetweenMoves;
-  return checkpoint_.moved == saved_.moved ? absl::OkStatus() : Save();
 }
 
 void TopicCopy::Count(const TopicPlan& plan) {
@@ -345,9 +368,8 @@ void TopicCopy::Count(const TopicPlan& plan) {
     if (plan.queues.contains(origin.queue))
       progress_.notes.push_back(absl::StrCat("mirror.skip leaves out message ", origin.ToText()));
   }
-  for (const std::string& group : reset_)
-    progress_.notes.push_back(
-        absl::StrCat("group '", group, "' was set back in Fulmar, and stays there unless it consumes in RocketMQ"));
+  if (checkpoint_.has_requests && !IsOfGroup(options_.topic)) progress_.notes.emplace_back(kRequestsMoveTogether);
+  NoteGroups();
   progress_.behind = progress_.missed = 0;
   progress_.left_out.clear();
   for (const auto& [queue, reader] : readers_) {

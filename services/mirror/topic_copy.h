@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <deque>
 #include <map>
-#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -15,6 +14,7 @@
 #include "services/common/system/clock.h"
 #include "services/mirror/checkpoint.h"
 #include "services/mirror/plan.h"
+#include "services/mirror/positions.h"
 #include "services/mirror/queue_reader.h"
 #include "services/mirror/sides.h"
 
@@ -28,6 +28,7 @@ struct TopicProgress {
   std::map<std::string, int64_t> left_out;  // by group: what it has not consumed, and is too old to be copied
   bool complete = false;                    // all is copied that was there when the turn began, positions too
   absl::Status problem;
+  std::map<std::string, GroupProgress> groups = {};
   std::vector<std::string> notes = {};  // where Fulmar differs from RocketMQ
 };
 
@@ -45,10 +46,14 @@ class TopicCopy {
   struct Options {
     std::string topic;
     std::string path;               // of the checkpoint
+    std::string moved_dir;          // see PositionCopy
     int64_t from_ms = 0;            // older messages are left out
     std::vector<Origin> skip = {};  // so are these
   };
-  TopicCopy(Options options, Env env) : options_(std::move(options)), env_(env) {}
+  TopicCopy(Options options, Env env)
+      : options_(std::move(options)),
+        env_(env),
+        positions_(env.target, env.files, options_.moved_dir, checkpoint_.groups) {}
 
   // Works until there is nothing to do, or for about a second. What fails is tried again in the next turn.
   const TopicProgress& Turn(const TopicPlan& plan);
@@ -77,12 +82,13 @@ class TopicCopy {
   void Fill(Lane& lane);
   absl::Status StoreOldest(const TopicPlan& plan, std::vector<Lane>& lanes);
   absl::StatusOr<const TargetQueue*> QueueOfRetry(const TopicPlan& plan, const Copy& copy, const TargetQueue& usual);
-  std::map<std::string, Positions> PositionsOf(const TopicPlan& plan);
+  PositionCopy::ByGroup PositionsOf(const TopicPlan& plan);
   absl::Status Store(std::vector<Routed>& copies);
   static absl::Status WithRemedy(const absl::Status& refusal, std::span<const Routed> batch);
-  absl::Status CopyPositions(const std::map<std::string, Positions>& positions);
+  absl::Status CopyPositions(const TopicPlan& plan, const PositionCopy::ByGroup& positions);
   absl::StatusOr<int64_t> EndOf(const TargetQueue& queue);
   absl::Status Save();
+  void NoteGroups();
   void Count(const TopicPlan& plan);
 
   const Options options_;
@@ -94,12 +100,11 @@ class TopicCopy {
   bool open_ = false;  // false: nobody knows what the target has stored
   std::vector<TargetQueue> queues_, writable_;
   absl::flat_hash_set<size_t> found_;  // hashes of origins that lie after the places and are copied already
-  std::map<std::string, Positions> moved_to_;
-  std::map<std::string, absl::Duration> moved_at_;  // by group
-  std::set<std::string> reset_;
+  PositionCopy positions_;
+  PositionCopy::ByGroup compared_;  // the positions that were last compared with Fulmar's
+  int64_t compared_survey_ = -1;
+  std::map<std::string, absl::Duration> put_at_;             // by group: when the mirror last changed its place
   std::map<std::string, std::vector<TargetQueue>> retried_;  // the queues of other topics, during one turn
-  int64_t moved_at_copied_ = 0;
-  absl::Duration next_move_;
   TopicProgress progress_;
 };
 

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <memory>
 #include <set>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "services/classic/wire/properties.h"
@@ -33,11 +34,26 @@ class Clusters final : public Source, public Target {
     int64_t min = 0;
   };
 
+  // A group in a queue of Fulmar.
+  struct Progress {
+    bool has_place = false;
+    std::set<int64_t> done = {};
+    int64_t acknowledged = 0;
+
+    void Acknowledge(int64_t offset) { acknowledged += done.insert(offset).second ? 1 : 0; }
+    void GoBackTo(int64_t offset) { done.erase(done.lower_bound(offset), done.end()); }
+    int64_t cursor() const {
+      int64_t offset = 0;
+      while (done.contains(offset)) ++offset;
+      return offset;
+    }
+  };
+
   explicit Clusters(uint64_t seed) : files(seed), random_(seed) {
     for (const char* broker : {"a", "b"}) {
       for (int32_t id = 0; id < 2; ++id) plan.queues.insert({"t", broker, id});
     }
-    FULMAR_CHECK(files.MakeDirs("/mirror").ok());
+    FULMAR_CHECK(files.MakeDirs("/mirror/moved").ok());
     Restart();
   }
   uint64_t Below(uint64_t end) { return random_.Next() % end; }
@@ -51,25 +67,41 @@ class Clusters final : public Source, public Target {
     }
   }
   void Restart(int64_t from_ms = 0) {
-    copy = std::make_unique<TopicCopy>(TopicCopy::Options{"t", "/mirror/t", from_ms},
+    copy = std::make_unique<TopicCopy>(TopicCopy::Options{"t", "/mirror/t", "/mirror/moved", from_ms},
                                        TopicCopy::Env{*this, *this, files, clock});
   }
   TopicProgress CatchUp() {
     failing = false;
+    ++plan.survey;
     for (int turn = 0; turn < 1000 && !copy->Turn(plan).complete;) ++turn;
     clock.Advance(absl::Minutes(1));
+    ++plan.survey;
     return copy->Turn(plan);
   }
-  void ConsumeUntil(int64_t time) {
+  void SendToFulmar(int32_t queue) { target[queue].push_back({++now, ""}); }
+  // Returns what the group has got.
+  std::multiset<int64_t> ConsumeInFulmar(const std::string& group) {
+    const std::multiset<int64_t> got = LeftFor(group);
+    for (const auto& [id, queue] : target) {
+      Progress& its = progress[{group, id}];
+      its.has_place = true;
+      for (int64_t offset = 0; offset < std::ssize(queue); ++offset) its.Acknowledge(offset);
+    }
+    return got;
+  }
+  void ConsumeUntil(int64_t time, const std::string& group = "g") {
     for (const auto& [name, queue] : source)
-      plan.positions["g"][name] = std::count_if(queue.messages.begin(), queue.messages.end(),
-                                                [&](const Message& one) { return one.time <= time; });
+      plan.positions[group][name] = std::count_if(queue.messages.begin(), queue.messages.end(),
+                                                  [&](const Message& one) { return one.time <= time; });
   }
   // What the group would get in Fulmar; for one without positions, everything.
   std::multiset<int64_t> LeftFor(const std::string& group) {
     std::multiset<int64_t> times;
     for (const auto& [id, queue] : target) {
-      for (auto at = queue.begin() + positions[{group, id}].value_or(0); at < queue.end(); ++at) times.insert(at->time);
+      const std::set<int64_t>& done = progress[{group, id}].done;
+      for (size_t at = 0; at < queue.size(); ++at) {
+        if (!done.contains(static_cast<int64_t>(at))) times.insert(queue[at].time);
+      }
     }
     return times;
   }
@@ -137,12 +169,27 @@ class Clusters final : public Source, public Target {
           page.next, forgets_origins ? std::nullopt : target[queue.id][static_cast<size_t>(page.next)].origin);
     return page;
   }
-  absl::StatusOr<std::optional<int64_t>> Position(const std::string& group, const TargetQueue& queue) override {
-    return positions[{group, queue.id}];
-  }
-  absl::Status SetPosition(const std::string& group, const TargetQueue& queue, int64_t offset) override {
-    positions[{group, queue.id}] = offset;
-    return Call();
+  absl::StatusOr<GroupPlace> EndConsumed(const std::string& group, const TargetQueue& queue,
+                                         const Consumed& consumed) override {
+    FULMAR_RETURN_IF_ERROR(Call());
+    Progress& its = progress[{group, queue.id}];
+    const bool has_members = with_members.contains(group) && !hides_consumers;
+    const bool moves =
+        !has_members && consumed.done == std::ssize(its.done) && (consumed.cursor || !consumed.ranges.empty());
+    if (moves) {
+      its.has_place = true;
+      for (int64_t offset = 0; offset < consumed.cursor.value_or(0); ++offset) its.Acknowledge(offset);
+      for (auto [offset, end] : consumed.ranges) {
+        for (; offset < end && takes_ranges; ++offset) its.Acknowledge(offset);
+      }
+    }
+    FULMAR_RETURN_IF_ERROR(Call());
+    return GroupPlace{.cursor = its.has_place ? std::optional(its.cursor()) : std::nullopt,
+                      .end = std::ssize(target[queue.id]),
+                      .done = std::ssize(its.done),
+                      .acknowledged = hides_consumers ? 0 : its.acknowledged,
+                      .has_members = has_members,
+                      .was_moved = moves};
   }
 
   sim::SimFiles files;
@@ -150,13 +197,14 @@ class Clusters final : public Source, public Target {
   TopicPlan plan;
   std::map<SourceQueue, Queue> source;
   std::map<int32_t, std::vector<Message>> target;
-  std::map<std::pair<std::string, int32_t>, std::optional<int64_t>> positions;
+  std::map<std::pair<std::string, int32_t>, Progress> progress;
+  std::set<std::string> with_members;
   std::unique_ptr<TopicCopy> copy;
   int64_t now = 0;
   int32_t queues = 4;
   uint64_t connection = 1;
   std::string away;
-  bool failing = false, forgets_origins = false;
+  bool failing = false, forgets_origins = false, hides_consumers = false, takes_ranges = true;
 
  private:
   absl::Status Call() {
@@ -209,6 +257,102 @@ std::string Storm(Clusters& world) {
   return "";
 }
 
+// Three groups move at any time. Meanwhile, messages are sent to both sides, groups are reset on both, calls fail, and
+// the mirror is killed.
+class MovingGroups {
+ public:
+  explicit MovingGroups(Clusters& world) : world_(world) {
+    world.queues = static_cast<int32_t>(1 + world.Below(4));
+    world.takes_ranges = world.Below(3) > 0;
+  }
+
+  // Returns what is wrong.
+  std::string Run() {
+    for (int step = 0; step < 120 && wrong_.empty(); ++step) Step(groups_[world_.Below(groups_.size())]);
+    for (Group& group : groups_) {
+      if (!group.has_moved) Consume(group, /*most=*/world_.now);
+      if (!group.has_moved) Switch(group);
+      world_.CatchUp();
+      group.got.merge(world_.ConsumeInFulmar(group.name));
+      for (int64_t time = 1; time <= world_.now; ++time) {
+        if (!group.got.contains(time)) wrong_ = absl::StrCat(group.name, " misses message ", time);
+      }
+    }
+    return wrong_;
+  }
+
+ private:
+  struct Group {
+    std::string name;
+    bool has_moved = false;
+    std::multiset<int64_t> got = {};
+  };
+
+  void Step(Group& group) {
+    world_.Send(world_.Below(8), /*with_keys=*/world_.Below(2) == 0);
+    if (world_.Below(4) == 0)
+      world_.SendToFulmar(static_cast<int32_t>(world_.Below(static_cast<uint64_t>(world_.queues))));
+    const uint64_t event = world_.Below(16);
+    if (group.has_moved) {
+      if (event < 6) group.got.merge(world_.ConsumeInFulmar(group.name));
+      if (event == 6) world_.ConsumeUntil(world_.now, group.name);  // Somebody skips its backlog in RocketMQ.
+    } else if (event == 0) {
+      for (auto& [queue, position] : world_.plan.positions[group.name]) position /= 2;
+    } else if (event == 1) {
+      Clusters::Progress& progress = world_.progress[{group.name, 0}];
+      progress.GoBackTo(progress.cursor() / 2);
+    } else if (event == 2) {
+      Switch(group);
+    } else {
+      Consume(group, /*most=*/12);
+    }
+    world_.failing = true;
+    ++world_.plan.survey;
+    world_.copy->Turn(world_.plan);
+    if (world_.Below(6) == 0) world_.Restart();
+  }
+
+  // In RocketMQ, with its own speed in each queue.
+  void Consume(Group& group, int64_t most) {
+    for (const SourceQueue& name : world_.plan.queues) {
+      const std::vector<Clusters::Message>& messages = world_.source[name].messages;
+      int64_t& position = world_.plan.positions[group.name][name];
+      const int64_t count = most == world_.now ? most : static_cast<int64_t>(world_.Below(static_cast<uint64_t>(most)));
+      for (const int64_t end = std::min(position + count, std::ssize(messages)); position < end; ++position)
+        group.got.insert(messages[static_cast<size_t>(position)].time);
+    }
+  }
+
+  void Switch(Group& group) {
+    Consume(group, /*most=*/1);  // It has positions from now on.
+    const GroupProgress status = world_.CatchUp().groups.at(group.name);
+    if (status.has_moved) wrong_ = absl::StrCat(group.name, " counts as moved too early");
+    if (status.ahead > 0) return;  // The status says no.
+    const std::multiset<int64_t> left = world_.LeftFor(group.name);
+    int64_t repeats = 0;
+    for (const auto& [name, position] : world_.plan.positions[group.name]) {
+      const std::vector<Clusters::Message>& messages = world_.source[name].messages;
+      for (size_t at = 0; at < messages.size(); ++at) {
+        const bool is_consumed = std::cmp_less(at, position), comes = left.contains(messages[at].time);
+        repeats += is_consumed && comes ? 1 : 0;
+        if (!is_consumed && !comes)
+          wrong_ = absl::StrCat(group.name, " misses message ", messages[at].time, " at its switch");
+      }
+    }
+    if (repeats > status.repeats + status.replayed)
+      wrong_ = absl::StrCat(group.name, " gets ", repeats, " again, and not ", status.repeats + status.replayed);
+    // Its consumers run for a moment, in which the mirror sees them.
+    world_.with_members.insert(group.name);
+    world_.CatchUp();
+    world_.with_members.erase(group.name);
+    group.has_moved = true;
+  }
+
+  Clusters& world_;
+  std::vector<Group> groups_ = {{"a"}, {"b"}, {"c"}};
+  std::string wrong_;
+};
+
 class TopicCopyTest : public testing::Test {
  protected:
   common::LogCapture quiet;
@@ -237,20 +381,94 @@ TEST_F(TopicCopyTest, AGroupGetsExactlyTheRestWhereQueuesFlowTogether) {
   EXPECT_EQ(world.LeftFor("g"), Times(322, 500));
 }
 
-TEST_F(TopicCopyTest, AGroupNeverPassesWhatWasSentToFulmarAndNeverGoesBack) {
+TEST_F(TopicCopyTest, GroupsThatMoveOneAtATimeMissNothingAndRepeatOnlyWhatWasAnnounced) {
+  for (uint64_t seed = sim::TestSeed(); seed < sim::TestSeed() + 40; ++seed) {
+    Clusters moving(seed);
+    ASSERT_EQ(MovingGroups(moving).Run(), "") << "FULMAR_SEED=" << seed;
+  }
+}
+
+TEST_F(TopicCopyTest, TheMovesFindAMirrorThatDoesNotSeeWhoHasMoved) {
+  std::string found;
+  for (uint64_t seed = sim::TestSeed(); seed < sim::TestSeed() + 100 && found.empty(); ++seed) {
+    Clusters moving(seed);
+    moving.hides_consumers = true;
+    found = MovingGroups(moving).Run();
+  }
+
+  EXPECT_THAT(found, testing::HasSubstr("misses message"));
+}
+
+TEST_F(TopicCopyTest, AGroupKeepsWhatWasSentToFulmarAndPassesTheCopiesAfterIt) {
   world.queues = 1;
   world.Send(3, false);
   world.CatchUp();
-  world.target[0].push_back({++world.now, ""});
-  world.Send(2, false);
-  world.ConsumeUntil(6);
+  world.SendToFulmar(0);
+  world.Send(3000, false);
+  world.ConsumeUntil(3004);
 
-  world.CatchUp();
-  EXPECT_EQ(world.LeftFor("g"), Times(4, 6));
+  const GroupProgress group = world.CatchUp().groups.at("g");
 
-  world.ConsumeUntil(1);
+  EXPECT_EQ(world.LeftFor("g"), Times(4, 4));
+  EXPECT_EQ(std::pair(group.direct, group.repeats), std::pair(int64_t{1}, int64_t{0}));
+}
+
+TEST_F(TopicCopyTest, CountsTheCopiesThatFulmarLeavesOpen) {
+  world.queues = 1;
+  world.takes_ranges = false;
+  world.SendToFulmar(0);
+  world.Send(40, false);
+  world.ConsumeUntil(31);
+
+  EXPECT_EQ(world.CatchUp().groups.at("g").repeats, 30);
+}
+
+TEST_F(TopicCopyTest, AGroupThatWasSetBackInRocketMqIsAheadUntilItCatchesUpOrIsSetBackInFulmarToo) {
+  world.queues = 1;
+  world.Send(40, false);
+  world.ConsumeUntil(30);
   world.CatchUp();
-  EXPECT_EQ(world.LeftFor("g"), Times(4, 6));
+
+  world.ConsumeUntil(10);
+  EXPECT_EQ(world.CatchUp().groups.at("g").ahead, 20);
+  world.ConsumeUntil(25);
+  EXPECT_EQ(world.CatchUp().groups.at("g").ahead, 5);
+  world.progress[{"g", 0}].GoBackTo(25);
+  EXPECT_EQ(world.CatchUp().groups.at("g").ahead, 0);
+}
+
+TEST_F(TopicCopyTest, ASkipInRocketMqLeavesAGroupThatHasMovedUntilItsFileIsDeleted) {
+  world.Send(20, false);
+  world.ConsumeUntil(10);
+  world.CatchUp();
+  world.ConsumeInFulmar("g");
+  world.Restart();
+  world.Send(10, false);
+  world.ConsumeUntil(30);
+
+  const GroupProgress group = world.CatchUp().groups.at("g");
+  EXPECT_TRUE(group.has_moved);
+  EXPECT_EQ(group.repeats, 10);
+  EXPECT_EQ(world.LeftFor("g"), Times(21, 30));
+
+  ASSERT_TRUE(world.files.Remove("/mirror/moved/" + FileNameOf("g")).ok());
+  EXPECT_FALSE(world.CatchUp().groups.at("g").has_moved);
+  EXPECT_THAT(world.LeftFor("g"), testing::IsEmpty());
+}
+
+TEST_F(TopicCopyTest, AMirrorWithoutItsFolderSeesThatAGroupIsFurtherInFulmar) {
+  world.Send(20, false);
+  world.ConsumeUntil(10, "moved");
+  world.ConsumeUntil(10, "other");
+  world.CatchUp();
+  world.ConsumeInFulmar("moved");
+  ASSERT_TRUE(world.files.Remove("/mirror/t").ok());
+  world.Restart();
+
+  const TopicProgress progress = world.CatchUp();
+
+  EXPECT_TRUE(progress.groups.at("moved").has_moved);
+  EXPECT_FALSE(progress.groups.at("other").has_moved);
 }
 
 TEST_F(TopicCopyTest, SaysWhatAGroupLacksFromBeforeTheChosenTime) {
@@ -310,7 +528,7 @@ TEST_F(TopicCopyTest, AResetHoldsUntilTheGroupConsumesInRocketMq) {
   world.Send(40, false);
   world.ConsumeUntil(20);
   world.CatchUp();
-  world.positions[{"g", 0}] = 3;
+  world.progress[{"g", 0}].GoBackTo(3);
   world.Restart();
 
   world.CatchUp();

@@ -11,11 +11,29 @@ absl::Status Verdict::Judge(const Report& report) {
         absl::StrCat("the mirror has not caught up; it is ", report.Sum(&TopicProgress::behind), " messages behind"));
   if (!report.Health().ok()) return absl::DeadlineExceededError(report.Health().message());
   if (options_.final) FULMAR_RETURN_IF_ERROR(CheckQuiet(report));
-  return CheckLoss(report);
+  FULMAR_RETURN_IF_ERROR(CheckLoss(report));
+  return options_.final ? absl::OkStatus() : CheckRepeats(report);
+}
+
+int64_t Verdict::SumOfGroups(const Report& report, int64_t GroupProgress::*count) const {
+  int64_t sum = 0;
+  for (const auto& [name, topic] : report.topics) {
+    for (const auto& [group, progress] : topic.progress.groups)
+      sum += options_.group.empty() || group == options_.group ? progress.*count : 0;
+  }
+  return sum;
+}
+
+absl::Status Verdict::CheckRepeats(const Report& report) const {
+  const int64_t repeats = SumOfGroups(report, &GroupProgress::repeats);
+  if (repeats <= options_.accepted_repeats) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat("Fulmar would deliver ", repeats,
+                   " messages again, and the status says why; to go on with that, add --accept-repeats ", repeats));
 }
 
 absl::Status Verdict::CheckLoss(const Report& report) const {
-  int64_t lost = 0;
+  int64_t lost = SumOfGroups(report, &GroupProgress::ahead);
   bool is_known = options_.group.empty();
   for (const auto& [name, topic] : report.topics) {
     const TopicProgress& progress = topic.progress;

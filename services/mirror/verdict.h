@@ -23,6 +23,8 @@ class Verdict {
 
  private:
   absl::Status CheckLoss(const Report& report) const;
+  absl::Status CheckRepeats(const Report& report) const;
+  int64_t SumOfGroups(const Report& report, int64_t GroupProgress::*count) const;
   absl::Status CheckQuiet(const Report& report);
 
   const StatusOptions options_;

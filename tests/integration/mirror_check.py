@@ -3,11 +3,12 @@
 import json
 import stat
 
-from harness import case, check, free_address, same
+from harness import case, check, free_address, same, until
 from mirror_moves import StandIn, mirroring, succeeds
 
 USAGE = 2
 SETTINGS = {
+    "brokerClusterName": "ShopCluster",
     "messageDelayLevel": "1s 5s 10s 90s 1d",
     "fileReservedTime": 168,
     "transactionTimeOut": 9000,
@@ -131,6 +132,92 @@ def _(context):
     users.write_text(edited := users.read_text() + "anonymous: {pub: [news]}\n")
     check("users.yaml has been edited" in context.fulmar("mirror", "check", *files, status=1), "a later run")
     same(users.read_text(), edited, "the edited file")
+
+
+@case("mirror check: it keeps edited files, and writes what is new beside them", gate=True)
+def _(context):
+    definitions, beside = context.dir / "out/definitions.yaml", context.dir / "out/definitions.yaml.new"
+    with StandIn() as source:
+        source.topic("t")
+        checked(context, source, "--write", "out")
+        definitions.write_text(edited := definitions.read_text().replace("queues: 1", "queues: 8"))
+
+        said = checked(context, source, "--write", "out")
+        same((said["kept"], said["written"], said["decisions"]), (["out/definitions.yaml"], ["out/fulmar.yaml"], []))
+
+        source.topic("newer", perm=4)
+        said = checked(context, source, "--write", "out")
+        same(ids(said["decisions"]), ["edited:definitions.yaml", "topic:newer:perm"], "decisions")
+        same(definitions.read_text(), edited, "the edited file")
+
+        definitions.write_text(beside.read_text().replace("queues: 1", "queues: 8"))
+        same(ids(checked(context, source, "--write", "out")["decisions"]), ["topic:newer:perm"], "after the merge")
+    check(not beside.exists(), "the new text stays beside the file")
+
+
+@case("mirror check: what a proxy may check is a decision, and its users are converted", gate=True)
+def _(context):
+    entry = {"resource": "Topic:news", "actions": ["Pub"], "decision": "Allow"}
+    with StandIn() as source:
+        source.settings = {"enableControllerMode": "false", "authenticationEnabled": "false"}
+        same(ids(checked(context, source)["decisions"]), ["proxy"], "without users")
+
+        source.settings |= {"authenticationMetadataProvider": "Local", "authorizationMetadataProvider": "Local"}
+        source.bodies[3005] = [{"username": "writer", "password": "hush-hush", "userType": "Normal"}]
+        source.bodies[3010] = [{"subject": "User:writer", "policies": [{"policyType": "Custom", "entries": [entry]}]}]
+        said = checked(context, source, "--write", "out")
+        same((said["users"], ids(said["decisions"])), (1, ["proxy"]), "with users that the brokers only store")
+
+    server, writer = context.server("--config", "out/fulmar.yaml"), signed(context, "writer", "hush-hush")
+    server.ctl(*writer, "send", "news", "a")
+    for sender in ([], writer):
+        check(server.run_ctl(*sender, "send", "salaries", "a").returncode != 0, sender, "may send")
+
+
+@case("mirror check: retry settings that classic consumers have ignored are left out, and left to decide", gate=True)
+def _(context):
+    policy = {"type": "CUSTOMIZED", "customizedRetryPolicy": {"next": [1000] * 18}}
+    settings = {"classic": {"retryMaxTimes": 2}, "quick": {"groupRetryPolicy": policy}, "grpc": {"retryMaxTimes": 2}}
+    with StandIn() as source:
+        source.topic("t")
+        source.groups |= {name: {"groupName": name} | its for name, its in settings.items()}
+        source.groups["g"]["retryMaxTimes"] = 16
+        source.positions = {f"t@{name}": {0: 0} for name in source.groups}
+        source.positions |= {f"%RETRY%{name}@{name}": {0: 0} for name in ("classic", "quick", "g")}
+
+        said = checked(context, source, "--write", "out")
+        applied, mirrored = context.server(), context.server()
+        applied.ctl("apply", context.dir / "out/definitions.yaml")
+        with mirroring(context, source, mirrored):
+            succeeds(context)
+
+    same(ids(said["decisions"]), [f"group:{name}:retries" for name in sorted(settings)], "decisions")
+    for server in (applied, mirrored):
+        groups = {name: server.json("group", "describe", name) for name in source.groups}
+        same(
+            {name: one["maxAttempts"] for name, one in groups.items()}, {"g": 17, "classic": 17, "quick": 17, "grpc": 3}
+        )
+        same(groups["quick"]["retryDelaysSeconds"], groups["g"]["retryDelaysSeconds"], "the delays")
+
+
+@case("mirror check: it names topics with requests, and so does the mirror after a restart")
+def _(context):
+    server = context.server()
+    with StandIn() as source:
+        for name in ("questions", "news"):
+            source.topic(name, 2)
+            source.send(name, "ab")
+        source.send("questions", "c", queue=1, REPLY_TO_CLIENT="asker")
+
+        same(ids(checked(context, source)["decisions"]), ["topic:questions:requests"], "decisions")
+        with mirroring(context, source, server):
+            succeeds(context)
+            folder = context.dir / "fulmar-mirror/topics"
+            until(lambda: any("requests" in file.read_text() for file in folder.glob("*.json")), 60, "the checkpoint")
+        with mirroring(context, source, server):
+            said = succeeds(context)
+
+    same([line.split(":")[0] for line in said.splitlines() if "it has requests" in line], ["questions"], said)
 
 
 @case("mirror check: users that the brokers store are converted, and those on which brokers differ are left to decide")

@@ -1,10 +1,13 @@
 #include "services/mirror/check/check.h"
 
 #include <algorithm>
+#include <concepts>
 #include <map>
 #include <set>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "services/classic/wire/cluster_name.h"
 #include "services/common/base/status.h"
 #include "services/mirror/check/stored_users.h"
 #include "services/mirror/definitions.h"
@@ -20,19 +23,23 @@ struct SourceCluster {
   Plan plan;
   std::map<std::string, BrokerFacts> brokers;
   std::vector<Account> accounts;  // that the brokers store
+  Findings findings;              // about messages
 
+  bool Any(const std::predicate<const BrokerSettings&> auto& holds) const {
+    return std::ranges::any_of(brokers, [&](const auto& broker) { return holds(broker.second.settings); });
+  }
   bool AnyHas(const std::string& setting) const {
-    return std::ranges::any_of(brokers, [&](const auto& broker) { return IsOn(broker.second.settings, setting); });
+    return Any([&](const BrokerSettings& settings) { return IsOn(settings, setting); });
   }
 };
 
 absl::Status ReadStoredUsers(RocketMqSource& source, const std::string& broker, SourceCluster& cluster) {
   const BrokerSettings& settings = cluster.brokers[broker].settings;
-  if (!IsOn(settings, "authenticationEnabled")) return absl::OkStatus();
+  if (!StoresUsers(settings)) return absl::OkStatus();
   FULMAR_ASSIGN_OR_RETURN(const classic::Frame users, source.Call(broker, {kAskUsers}));
-  StoredUsers answers{.users = users.body.view(), .policies = std::nullopt};
+  StoredUsers answers{.users = users.body.view(), .policies = std::nullopt, .version = users.version};
   classic::Frame policies;
-  if (IsOn(settings, "authorizationEnabled")) {
+  if (StoresPolicies(settings)) {
     FULMAR_ASSIGN_OR_RETURN(policies, source.Call(broker, {kAskPolicies}));
     answers.policies = policies.body.view();
   }
@@ -43,14 +50,28 @@ absl::Status ReadStoredUsers(RocketMqSource& source, const std::string& broker, 
 
 // Each broker stores its own users, but all shards of Fulmar have the same.
 void DecideOnPartialUsers(SourceCluster& cluster) {
-  const auto storing = std::ranges::count_if(
-      cluster.brokers, [](const auto& broker) { return IsOn(broker.second.settings, "authenticationEnabled"); });
+  const auto storing =
+      std::ranges::count_if(cluster.brokers, [](const auto& broker) { return StoresUsers(broker.second.settings); });
   std::map<std::string, int> brokers_of;
   for (const Account& account : cluster.accounts) ++brokers_of[account.name];
   for (Account& account : cluster.accounts) {
     if (brokers_of[account.name] < storing)
       account.Decide("brokers", "is missing on another broker, but in Fulmar their rights also hold for its topics");
   }
+}
+
+absl::Status LookForRequests(RocketMqSource& source, const std::string& name, const TopicPlan& topic,
+                             Findings& findings) {
+  for (const SourceQueue& queue : topic.queues) {
+    if (topic.unreadable.contains(queue)) continue;
+    const absl::StatusOr<bool> has = source.HasRequests(queue);
+    if (!has.ok() && !absl::IsFailedPrecondition(has.status())) return has.status();
+    if (!has.value_or(true)) continue;
+    const std::string_view text = has.ok() ? kRequestsMoveTogether : "RocketMQ refuses to show whether it has requests";
+    findings.insert(Decision(absl::StrCat("topic:", name, ":requests"), absl::StrCat("topic '", name, "': ", text)));
+    break;
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<SourceCluster> ReadCluster(const CheckInput& input, const common::Clock& clock) {
@@ -67,6 +88,9 @@ absl::StatusOr<SourceCluster> ReadCluster(const CheckInput& input, const common:
   DecideOnPartialUsers(cluster);
   cluster.plan = MakePlan(contents, found.clusters, input.topics);
   FULMAR_RETURN_IF_ERROR(CheckHasChosen(cluster.plan, input.topics));
+  for (const auto& [name, topic] : cluster.plan.topics) {
+    if (!IsOfGroup(name)) FULMAR_RETURN_IF_ERROR(LookForRequests(source, name, topic, cluster.findings));
+  }
   return cluster;
 }
 
@@ -79,6 +103,7 @@ void Describe(const SourceCluster& cluster, CheckResult& result) {
   }
   for (const auto& [name, topic] : cluster.plan.topics) result.topics += IsOfGroup(name) ? 0 : 1;
   result.groups = cluster.plan.groups.size();
+  result.findings = cluster.findings;
   result.connected_groups = producers.size() + consumers.size();
   const auto bans_broadcast = [](const auto& group) { return group.second.bans_broadcast; };
   if (std::ranges::any_of(cluster.plan.groups, bans_broadcast))
@@ -91,8 +116,33 @@ void Describe(const SourceCluster& cluster, CheckResult& result) {
   result.definitions = DefinitionsOf(defined).file;
 }
 
+// A proxy tells neither name servers nor brokers that it is there, or what it checks.
+void DecideOnProxy(const CheckInput& input, const SourceCluster& cluster, Findings& findings) {
+  const auto is_of_version_5 = [](const BrokerSettings& settings) { return settings.contains("enableControllerMode"); };
+  const auto add = [&findings](const char* text) { findings.insert(Decision("proxy", text)); };
+  if (!cluster.Any(StoresUsers)) {
+    if (cluster.Any(is_of_version_5) && !cluster.AnyHas("aclEnable") && input.acls.empty())
+      add("RocketMQ's brokers admit everybody, and so would Fulmar, but this check cannot see what a proxy does. If "
+          "you "
+          "have one with enableACL=true, name its plain_acl.yml with --plain-acl");
+  } else if (!cluster.AnyHas("authenticationEnabled")) {
+    add("RocketMQ's brokers store users without checking them, as they do behind a proxy that checks. Fulmar will "
+        "admit "
+        "only these users, with their policies; make sure that no program calls the brokers without a user");
+  } else if (cluster.Any(StoresPolicies) && !cluster.AnyHas("authorizationEnabled")) {
+    add("RocketMQ's brokers store policies without checking them, as they do behind a proxy that checks. Fulmar will "
+        "apply them; make sure that no program needs more than its policies allow");
+  }
+}
+
+// Fulmar has one name, and takes over that of RocketMQ if it can.
+std::string ClusterNameOf(const Findings& findings) {
+  const auto setting = std::ranges::find(findings, "server.cluster_name", &Finding::key);
+  return setting == findings.end() ? classic::kDefaultClusterName : setting->value;
+}
+
 void ConvertUsers(const CheckInput& input, const SourceCluster& cluster, CheckResult& result) {
-  const bool uses_file = cluster.AnyHas("aclEnable"), stores_users = cluster.AnyHas("authenticationEnabled");
+  const bool uses_file = cluster.AnyHas("aclEnable"), stores_users = cluster.Any(StoresUsers);
   const auto decide = [&result](const char* id, const char* text) { result.findings.insert(Decision(id, text)); };
   if (cluster.AnyHas("authorizationEnabled") && !stores_users)
     decide("authorizationEnabled",
@@ -119,13 +169,14 @@ void ConvertUsers(const CheckInput& input, const SourceCluster& cluster, CheckRe
         "plain_acl.yml",
         "the users are converted as the files have them, and were not compared with those of the running brokers"));
   }
-  result.users = UsersFileOf(std::move(accounts));
+  const std::string replies = classic::ReplyTopicOf(ClusterNameOf(result.findings));
+  result.users = UsersFileOf(std::move(accounts), replies);
   result.findings.merge(result.users->findings);
   result.findings.insert(
       GoodToKnow("admin", "in Fulmar, looking up messages and using mqadmin or the dashboard needs admin"));
-  result.findings.insert(GoodToKnow("pub",
-                                    "as in RocketMQ, consumers may reply to requests (DefaultCluster_REPLY_TOPIC), and "
-                                    "the users of plain_acl.yml may send traces (RMQ_SYS_TRACE_TOPIC)"));
+  result.findings.insert(
+      GoodToKnow("pub", absl::StrCat("as in RocketMQ, consumers may reply to requests (", replies,
+                                     "), and the users of plain_acl.yml may send traces (RMQ_SYS_TRACE_TOPIC)")));
 }
 
 }  // namespace
@@ -149,6 +200,7 @@ absl::StatusOr<CheckResult> Check(const CheckInput& input, const common::Clock& 
   }
   for (const BrokerConf& conf : input.confs) result.findings.insert(conf.unclear.begin(), conf.unclear.end());
   result.findings.merge(DifferencesOf(cluster.plan, cluster.brokers, {input.defaults}));
+  DecideOnProxy(input, cluster, result.findings);
   ConvertUsers(input, cluster, result);
   return result;
 }

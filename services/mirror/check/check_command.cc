@@ -90,14 +90,14 @@ std::vector<FileToWrite> FilesOf(const CheckResult& result, const std::string& f
   return files;
 }
 
-std::string AsText(const CheckResult& result, const Sections& sections, const std::vector<std::string>& written) {
+std::string AsText(const CheckResult& result, const Sections& sections, const WrittenFiles& files) {
   std::string text;
   if (!result.brokers.empty())
     text =
         absl::StrCat("brokers of RocketMQ: ", absl::StrJoin(result.brokers, ", "), "\ntopics: ", result.topics,
                      "\ngroups: ", result.groups, "\ngroups with connected clients: ", result.connected_groups, "\n");
   if (result.users) absl::StrAppend(&text, "users: ", result.users->users, "\n");
-  if (!written.empty()) absl::StrAppend(&text, "written: ", absl::StrJoin(written, ", "), "\n");
+  if (!files.written.empty()) absl::StrAppend(&text, "written: ", absl::StrJoin(files.written, ", "), "\n");
   for (const auto& [name, title] : kSectionTitles) {
     if (!sections.at(name).empty()) absl::StrAppend(&text, text.empty() ? "" : "\n", title, ":\n");
     for (const Finding& finding : sections.at(name)) {
@@ -106,17 +106,19 @@ std::string AsText(const CheckResult& result, const Sections& sections, const st
     }
   }
   if (!sections.at("decisions").empty()) return text;
-  return absl::StrCat(text, "\nNothing is left to decide.",
-                      written.empty() ? " To get Fulmar's files, add --write FOLDER.\n" : "\n");
+  return absl::StrCat(
+      text, "\nNothing is left to decide.",
+      files.written.empty() && files.kept.empty() ? " To get Fulmar's files, add --write FOLDER.\n" : "\n");
 }
 
-std::string AsJson(const CheckResult& result, const Sections& sections, const std::vector<std::string>& written) {
+std::string AsJson(const CheckResult& result, const Sections& sections, const WrittenFiles& files) {
   nlohmann::json all = {{"brokers", result.brokers},
                         {"topics", result.topics},
                         {"groups", result.groups},
                         {"connectedGroups", result.connected_groups},
                         {"users", result.users ? result.users->users : 0},
-                        {"written", written}};
+                        {"written", files.written},
+                        {"kept", files.kept}};
   for (const auto& [name, findings] : sections) {
     all[name] = nlohmann::json::array();
     for (const Finding& finding : findings) all[name].push_back({{"id", finding.id}, {"text", finding.text}});
@@ -139,15 +141,15 @@ absl::Status RunCheck(const MirrorOptions& options, const CheckOptions& how, con
   FULMAR_ASSIGN_OR_RETURN(CheckInput input, InputOf(options, how));
   input.defaults = defaults;
   const common::SystemClock clock;
-  FULMAR_ASSIGN_OR_RETURN(const CheckResult result, Check(input, clock));
-  std::vector<std::string> written;
+  FULMAR_ASSIGN_OR_RETURN(CheckResult result, Check(input, clock));
+  WrittenFiles files;
   if (!how.folder.empty()) {
-    const std::vector<FileToWrite> files = FilesOf(result, how.folder);
-    FULMAR_RETURN_IF_ERROR(WriteFiles(how.folder, files));
-    for (const FileToWrite& file : files) written.push_back(how.folder + "/" + file.name);
+    FULMAR_ASSIGN_OR_RETURN(files, WriteFiles(how.folder, FilesOf(result, how.folder)));
   }
+  for (const std::string& path : files.kept) std::cerr << path << " has been edited, so it stays as it is\n";
+  result.findings.merge(files.findings);
   const Sections sections = SectionsOf(result.findings, how.accepted);
-  std::cout << (how.json ? AsJson(result, sections, written) : AsText(result, sections, written)) << std::flush;
+  std::cout << (how.json ? AsJson(result, sections, files) : AsText(result, sections, files)) << std::flush;
   if (!std::cout) return absl::UnavailableError("cannot write to the standard output");
   const size_t left = sections.at("decisions").size();
   if (left == 0) return absl::OkStatus();

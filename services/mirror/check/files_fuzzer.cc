@@ -14,7 +14,7 @@
 namespace {
 
 void Convert(const std::vector<fulmar::mirror::Account>& accounts) {
-  const fulmar::mirror::UsersFile file = fulmar::mirror::UsersFileOf(accounts);
+  const fulmar::mirror::UsersFile file = fulmar::mirror::UsersFileOf(accounts, "DefaultCluster_REPLY_TOPIC");
   const auto acl = fulmar::security::Acl::Parse(file.text, "users.yaml");
   FULMAR_CHECK(acl.ok() && (*acl)->users().size() == file.users && (*acl)->Find("") == nullptr);
 }

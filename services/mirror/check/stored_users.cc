@@ -77,8 +77,30 @@ void LimitAddresses(std::vector<PolicyEntry>& entries, Account& account) {
   std::erase_if(entries, [&](const PolicyEntry& entry) { return entry.allows && has_own(entry); });
 }
 
-void AddPolicies(const nlohmann::json& acl, Account& account) {
+// In 5.3.0 to 5.3.3, the shorter of two prefixes wins, and of equal entries a grant. Other ranks are the same.
+void DecideOnEarlyRanks(const std::vector<PolicyEntry>& entries, Account& account) {
+  const auto kind = [](const PolicyEntry& entry) {
+    return std::tuple(entry.is_default, entry.type, entry.pattern == "*", entry.pattern.ends_with('*'));
+  };
+  const auto both_have = [](const PolicyEntry& grant, const PolicyEntry& denial, const char* action) {
+    return grant.IsAbout(grant.type, action) && denial.IsAbout(grant.type, action);
+  };
+  for (const PolicyEntry& grant : entries) {
+    for (const PolicyEntry& denial : entries) {
+      if (!grant.allows || denial.allows || kind(grant) != kind(denial)) continue;
+      if (!both_have(grant, denial, "pub") && !both_have(grant, denial, "sub")) continue;
+      if (!security::Matches(grant.pattern, denial.pattern)) continue;
+      account.Decide("order", absl::StrCat("is allowed '", grant.pattern, "' and denied '", denial.pattern,
+                                           "'. This version of RocketMQ lets the grant win, and Fulmar the denial; "
+                                           "remove the denial if programs need those names"));
+    }
+  }
+}
+
+void AddPolicies(const nlohmann::json& acl, int32_t version, Account& account) {
+  constexpr int32_t k530 = 473, k533 = 479;
   std::vector<PolicyEntry> entries = EntriesOf(acl);
+  if (version >= k530 && version <= k533) DecideOnEarlyRanks(entries, account);
   LimitAddresses(entries, account);
   for (const PolicyEntry& entry : entries) {
     // For a retry topic, RocketMQ asks about its group.
@@ -115,7 +137,7 @@ absl::StatusOr<std::vector<Account>> AccountsOf(const std::string& broker, const
     if (!answers.policies || absl::EqualsIgnoreCase(TextIn(user, "userType"), "super")) {
       account.AllowEverything();
     } else if (const auto acl = of_subject.find("User:" + account.name); acl != of_subject.end()) {
-      AddPolicies(*acl->second, account);
+      AddPolicies(*acl->second, answers.version, account);
     }
     accounts.push_back(std::move(account));
   }

@@ -1,6 +1,7 @@
 #ifndef FULMAR_MIRROR_CHECK_STORED_USERS_H_
 #define FULMAR_MIRROR_CHECK_STORED_USERS_H_
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -14,7 +15,8 @@ namespace fulmar::mirror {
 // A broker's answers about the users that it stores itself, which RocketMQ calls ACL 2.0. Each is a JSON list or empty.
 struct StoredUsers {
   std::string_view users;
-  std::optional<std::string_view> policies;  // nullopt: the broker checks no rights
+  std::optional<std::string_view> policies;  // nullopt: the broker has none
+  int32_t version = 0;                       // RocketMQ's number for that of the broker
 };
 
 // Errors: InvalidArgument.

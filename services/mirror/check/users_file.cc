@@ -15,8 +15,6 @@ namespace {
 
 using Patterns = std::vector<std::string>;
 
-constexpr char kReplyTopic[] = "DefaultCluster_REPLY_TOPIC";
-
 // A pattern has a '*' at most at its end, so two of them share names only if one has all names of the other.
 bool Overlap(std::string_view a, std::string_view b) { return security::Matches(a, b) || security::Matches(b, a); }
 
@@ -91,11 +89,11 @@ std::string ListLine(std::string_view indent, std::string_view key, Patterns tex
   return absl::StrCat(indent, key, ": [", absl::StrJoin(texts, ", "), "]\n");
 }
 
-std::string LinesOf(Account& account) {
+std::string LinesOf(Account& account, const std::string& reply_topic) {
   Right pub = RightOf(account.pub, "pub", account), sub = RightOf(account.sub, "sub", account);
   const Right groups = RightOf(account.groups, "groups", account);
   // RocketMQ asks for no permission to reply to a request.
-  if (!sub.granted.empty() && !groups.granted.empty()) pub.Grant(kReplyTopic);
+  if (!sub.granted.empty() && !groups.granted.empty()) pub.Grant(reply_topic);
   FollowGroups(groups, pub, sub, account);
   const std::string denials = ListLine("      ", "pub", pub.denied) + ListLine("      ", "sub", sub.denied) +
                               ListLine("      ", "groups", groups.denied);
@@ -120,11 +118,11 @@ std::optional<std::string> WhyRefused(const Account& account, const std::string&
 
 }  // namespace
 
-UsersFile UsersFileOf(std::vector<Account> accounts) {
+UsersFile UsersFileOf(std::vector<Account> accounts, const std::string& reply_topic) {
   UsersFile file;
   std::map<std::string, std::pair<std::string, std::string>> firsts;  // by name: the lines, and the place
   for (Account& account : accounts) {
-    const std::string lines = LinesOf(account);
+    const std::string lines = LinesOf(account, reply_topic);
     if (const auto [first, is_first] = firsts.try_emplace(account.name, lines, account.place); !is_first) {
       if (first->second.first == lines) continue;
       account.Decide("twice", absl::StrCat("has another secret or other rights at ", first->second.second,

@@ -16,8 +16,9 @@ struct UsersFile {
 };
 
 // Writes the accounts as Fulmar's file of users, which every server takes. Where Fulmar cannot give a user the same
-// rights, it gives fewer and says so. Of accounts with the same name, the first counts.
-UsersFile UsersFileOf(std::vector<Account> accounts);
+// rights, it gives fewer and says so. Of accounts with the same name, the first counts. Consumers may send to
+// `reply_topic`.
+UsersFile UsersFileOf(std::vector<Account> accounts, const std::string& reply_topic);
 
 }  // namespace fulmar::mirror
 

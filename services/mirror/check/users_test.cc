@@ -28,7 +28,7 @@ constexpr char kAccount[] = "accounts:\n  - accessKey: someone\n    secretKey: h
 // The user "someone" as a server reads them from the converted file.
 struct Converted {
   explicit Converted(const std::vector<Account>& accounts) {
-    const UsersFile file = UsersFileOf(accounts);
+    const UsersFile file = UsersFileOf(accounts, "DefaultCluster_REPLY_TOPIC");
     user = security::Acl::Parse(file.text, "users.yaml").value()->Find("someone");
     for (const Finding& finding : file.findings) {
       decisions.insert(finding.id);
@@ -48,7 +48,7 @@ struct StoredEntry {
   std::string policy = "Custom";
 };
 
-Converted FromStored(const std::vector<StoredEntry>& entries) {
+Converted FromStored(const std::vector<StoredEntry>& entries, int32_t version = 0) {
   nlohmann::json acl = {{"subject", "User:someone"}};
   for (const StoredEntry& one : entries) {
     const nlohmann::json entry = {
@@ -57,7 +57,8 @@ Converted FromStored(const std::vector<StoredEntry>& entries) {
   }
   const std::string policies = "[" + acl.dump() + "]";
   return Converted(
-      AccountsOf("a", {R"([{"username":"someone","password":"hush-hush","userType":"Normal"}])", policies}).value());
+      AccountsOf("a", {R"([{"username":"someone","password":"hush-hush","userType":"Normal"}])", policies, version})
+          .value());
 }
 
 TEST(PlainAclTest, EachPermissionWithEachDefaultGivesTheSameRefusals) {
@@ -200,6 +201,19 @@ TEST(StoredUsersTest, WhatCannotBeSaidIsADecisionAndGrantsNothing) {
     EXPECT_THAT(one.decisions, ElementsAre("user:someone:" + id));
     EXPECT_FALSE(one.user->rights.MaySub("hr-news") || one.user->rights.admin);
   }
+}
+
+TEST(StoredUsersTest, ADenialThatEarlyVersionsLetAGrantOverruleIsADecision) {
+  constexpr int32_t k533 = 479, k550 = 513;
+  const std::vector<StoredEntry> prefixes = {{"Topic:hr-*", "Allow"}, {"Topic:hr-pay*", "Deny"}};
+  const std::vector<StoredEntry> tie = {{"Group:g", "Allow"}, {"Group:g", "Deny"}};
+  const std::vector<StoredEntry> others = {
+      {"Topic:*", "Allow"}, {"Topic:hr-*", "Deny"}, {"Topic:a*", "Allow"}, {"Topic:ab", "Deny"}};
+
+  EXPECT_THAT(FromStored(prefixes, k533).decisions, ElementsAre("user:someone:order"));
+  EXPECT_THAT(FromStored(tie, k533).decisions, ElementsAre("user:someone:order"));
+  EXPECT_THAT(FromStored(others, k533).decisions, IsEmpty());
+  EXPECT_THAT(FromStored(prefixes, k550).decisions, IsEmpty());
 }
 
 TEST(StoredUsersTest, AddressesThatAllGrantsShareLimitTheUser) {

@@ -16,18 +16,12 @@
 namespace fulmar::mirror {
 namespace {
 
-std::string WithHeading(std::string_view text) {
+std::string HeadingOf(std::string_view text) {
   return absl::StrCat("# Written by `fulmar mirror check`, which replaces it only until you edit it (",
-                      absl::Hex(common::Crc32c(text), absl::kZeroPad8), ").\n", text);
+                      absl::Hex(common::Crc32c(text), absl::kZeroPad8), ").");
 }
 
-absl::Status CheckNotEdited(common::Files& files, const std::string& path) {
-  const absl::StatusOr<std::string> old = common::ReadWholeFile(files, path);
-  if (!old.ok()) return absl::IsNotFound(old.status()) ? absl::OkStatus() : old.status();
-  if (*old == WithHeading(old->substr(old->find('\n') + 1))) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      path, " has been edited or is not from this command, so nothing is written; remove it, or name another folder"));
-}
+std::string WithHeading(std::string_view text) { return absl::StrCat(HeadingOf(text), "\n", text); }
 
 // common::Files would let the owner's group read the new file.
 absl::Status Replace(const std::string& path, std::string_view text, mode_t mode) {
@@ -45,15 +39,35 @@ absl::Status Replace(const std::string& path, std::string_view text, mode_t mode
   return absl::ErrnoToStatus(error, absl::StrCat("cannot write ", path));
 }
 
+absl::Status WriteFile(common::Files& disk, const std::string& path, const FileToWrite& file, WrittenFiles& result) {
+  const absl::StatusOr<std::string> old = common::ReadWholeFile(disk, path);
+  if (!old.ok() && !absl::IsNotFound(old.status())) return old.status();
+  const bool is_edited = old.ok() && *old != WithHeading(old->substr(old->find('\n') + 1));
+  const bool is_outdated = is_edited && old->find(HeadingOf(file.text)) == std::string::npos;
+  const std::string beside = path + ".new";
+  if (is_edited) result.kept.push_back(path);
+  if (is_outdated) {
+    result.findings.insert(
+        Decision(absl::StrCat("edited:", file.name),
+                 absl::StrCat(path, " has been edited, and lacks what is new in ", beside,
+                              "; take that over together with the first line, which shows that you have")));
+  } else if (unlink(beside.c_str()) != 0 && errno != ENOENT) {
+    return absl::ErrnoToStatus(errno, absl::StrCat("cannot remove ", beside));
+  }
+  if (is_edited && !is_outdated) return absl::OkStatus();
+  result.written.push_back(is_outdated ? beside : path);
+  return Replace(result.written.back(), WithHeading(file.text), file.has_secrets ? 0600 : 0644);
+}
+
 }  // namespace
 
-absl::Status WriteFiles(const std::string& folder, const std::vector<FileToWrite>& files) {
+absl::StatusOr<WrittenFiles> WriteFiles(const std::string& folder, const std::vector<FileToWrite>& files) {
   common::PosixFiles disk;
+  WrittenFiles result;
   FULMAR_RETURN_IF_ERROR(disk.MakeDirs(folder));
-  for (const FileToWrite& file : files) FULMAR_RETURN_IF_ERROR(CheckNotEdited(disk, folder + "/" + file.name));
-  for (const FileToWrite& file : files)
-    FULMAR_RETURN_IF_ERROR(Replace(folder + "/" + file.name, WithHeading(file.text), file.has_secrets ? 0600 : 0644));
-  return disk.SyncDir(folder);
+  for (const FileToWrite& file : files) FULMAR_RETURN_IF_ERROR(WriteFile(disk, folder + "/" + file.name, file, result));
+  FULMAR_RETURN_IF_ERROR(disk.SyncDir(folder));
+  return result;
 }
 
 }  // namespace fulmar::mirror

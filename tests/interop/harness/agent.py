@@ -31,14 +31,14 @@ TRIES = 3
 Call = collections.namedtuple("Call", "line future tries")
 
 # `at`: when the driver had it; `wall_ms`: when the client had it, by the wall clock; `fails`: what its listener will say.
-Message = collections.namedtuple("Message", "handle message_id topic body tag keys properties attempt group at wall_ms fails channel", defaults=[None])
+Message = collections.namedtuple("Message", "handle message_id topic body tag keys properties attempt group at wall_ms fails channel transaction_id", defaults=[None, None])
 Receipt = collections.namedtuple("Receipt", "message_id recall_handle transaction")
 
 
 def to_message(fields, fails=False):
     return Message(fields.get("handle"), fields["message_id"], fields["topic"], base64.b64decode(fields["body"] or ""),
                    fields.get("tag"), sorted(fields["keys"]), fields["properties"], fields["attempt"], fields.get("message_group"),
-                   time.monotonic(), fields["at_ms"], fails, fields.get("channel"))
+                   time.monotonic(), fields["at_ms"], fails, fields.get("channel"), fields.get("transaction_id"))
 
 
 class Agent:

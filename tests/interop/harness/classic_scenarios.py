@@ -152,6 +152,10 @@ def classic_transactions_end_as_their_producer_says(c):
     check(len(seen) == 2, f"{len(seen)} messages came instead of two")
     asked = [m.properties["UNIQ_KEY"] for m in producer.deliveries()]
     check(asked == [unknown.message_id], f"the producer was asked about {asked}")
+    if c.lang in CLASSIC_JAVA:
+        listened, _ = c.push(c.name("classic"), topic).wait(has_all([committed, unknown]), 2 * PATIENCE)
+        named = {m.transaction_id for m in listened}
+        check(named == {committed.message_id, unknown.message_id}, f"a classic consumer sees the transactions {named}")
 
 
 @scenario(CLASSIC, standalone=True, direct=True)

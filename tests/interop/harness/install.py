@@ -110,7 +110,8 @@ def install_java_classic(source, target, log, is_fresh, version="5.5.0", server=
     java = need("java")
     jars, classes = target / "lib", target / "classes"
     if not is_fresh:
-        wanted = [(jars, version, ["-Pversion4"] if version.startswith("4") else [])] + ([(target / "server", server, ["-Pserver"])] if server else [])
+        wanted = [(jars, version, ["-Pversion4"] if version.startswith("4") else [])] + (
+            [(target / "server", server, ["-Pserver" if server.startswith("4") else "-Pserver,proxy"])] if server else [])
         for folder, its_version, profile in wanted:
             shutil.rmtree(folder, ignore_errors=True)
             copy_jars(log, source, folder, *profile, f"-Dclassic.version={its_version}")

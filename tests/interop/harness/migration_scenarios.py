@@ -11,8 +11,10 @@ from context import check, wait_until
 from mirror_scenarios import CREATE_GROUP, make_topic
 from rocketmq import Mirror, RocketMq, ask
 from scenario import scenario
+from server import Cluster
 
 CREATE_USER, CREATE_ACL = 3001, 3006
+CLUSTER = "ShopCluster"
 SECRETS = {"operator": "secret-of-the-operator", "shop-app": "7-chars", "reporter": "密码, #with: signs"}
 USERS = {name: {"access_key": name, "secret": secret} for name, secret in SECRETS.items()}
 OPERATOR = USERS["operator"]
@@ -94,9 +96,10 @@ EXPECTED = {
 }
 
 
-def set_up_rocketmq(c):
+def set_up_rocketmq(c, **settings):
     is_4 = c.lang == "java-classic-4"
-    settings = {"messageDelayLevel": LEVELS, "fileReservedTime": 168, "autoCreateTopicEnable": "false"}
+    settings |= {"messageDelayLevel": LEVELS, "fileReservedTime": 168, "autoCreateTopicEnable": "false"}
+    settings |= {"brokerClusterName": CLUSTER}
     source = RocketMq(c, None, OPERATOR, ["broker-a"], plain_acl=PLAIN_ACL if is_4 else None, **settings)
     (broker,) = source.brokers
     for topic in TOPICS:
@@ -173,8 +176,8 @@ def run_programs(c, endpoint, run):
     return results, waited
 
 
-def convert(c, source, folder, flags):
-    """Runs the check until nothing is left to decide."""
+def convert(c, source, folder, flags, expected):
+    """Runs the check until nothing is left to decide but the `expected` things."""
     command = [c.cluster.binaries / "fulmar", "mirror", "check", f"--mirror.source.endpoints={source.endpoint}", *flags]
     command += ["--broker-conf", source.conf_of("broker-a"), "--write", folder, "--output", "json"]
 
@@ -187,25 +190,25 @@ def convert(c, source, folder, flags):
         return left
 
     if c.lang == "java-classic-4":
-        check(decisions() == ["aclEnable"], "the check does not ask for plain_acl.yml")
+        check("aclEnable" in decisions(), "the check does not ask for plain_acl.yml")
         command += ["--plain-acl", source.plain_acl]
-    check(not (left := decisions()), f"left to decide: {left}")
+    check((left := decisions()) == expected, f"left to decide: {left}")
+    check(not decisions(*(f"--accept={one}" for one in expected)), "they cannot be accepted")
 
 
-@scenario(CLASSIC_JAVA, own_server=True, standalone=True, alone=True)
-def programs_get_the_same_results_after_a_checked_move(c):
-    """Delay levels, order, retention and users with denials are checked, converted and mirrored."""
-    source, folder = set_up_rocketmq(c), c.cluster.directory / "converted"
-    before, _ = run_programs(c, source.endpoint, "rocketmq")
+def move_and_compare(c, source, endpoint, decisions):
+    """`endpoint`: where programs call RocketMQ."""
+    folder = c.cluster.directory / "converted"
+    before, _ = run_programs(c, endpoint, "rocketmq")
     check(before == EXPECTED, f"RocketMQ gives {before}")
-    send_in_order(c, Producer(c.agent, source.endpoint, **USERS["shop-app"]), "waits")
+    send_in_order(c, Producer(c.agent, endpoint, **USERS["shop-app"]), "waits")
     (secret := c.cluster.directory / "secret").write_text(OPERATOR["secret"])
     flags = {
         side: [f"--mirror.{side}.access_key=operator", f"--mirror.{side}.secret_file={secret}"]
         for side in ("source", "target")
     }
 
-    convert(c, source, folder, flags["source"])
+    convert(c, source, folder, flags["source"], ["group:billing:retries", *decisions])
     target = c.cluster.processes[0]
     target.kill()
     target.command[target.command.index("--config") + 1] = str(folder / "fulmar.yaml")
@@ -220,7 +223,31 @@ def programs_get_the_same_results_after_a_checked_move(c):
 
     check(after == before, f"Fulmar gives {after}, and RocketMQ gave {before}")
     check(waited == list(range(20)), f"of the orders that waited in RocketMQ, these came: {waited}")
-    check(not differences, f"the mirror still finds {differences}")
+    check(len(differences) == 1 and "retryMaxTimes" in differences[0], f"the mirror still finds {differences}")
+    check(f'server.cluster_name: "{CLUSTER}"' in (folder / "fulmar.yaml").read_text(), "the name is not taken over")
     check('broker.retention.time: "168h"' in (folder / "fulmar.yaml").read_text(), "the retention is not taken over")
     kind = c.cluster.control(*as_operator, "topic", "describe", "orders")["type"]
     check(kind == ("mixed" if c.lang == "java-classic-4" else "fifo"), f"orders is {kind}")  # version 4 has no types
+
+
+@scenario(CLASSIC_JAVA, own_server=True, standalone=True, alone=True)
+def programs_get_the_same_results_after_a_checked_move(c):
+    """Delay levels, order, retention and users with denials are checked, converted and mirrored."""
+    source = set_up_rocketmq(c)
+    move_and_compare(c, source, source.endpoint, [])
+
+
+# The mode replicas gives the proxy a network of its own.
+@scenario(
+    {"java-classic"},
+    own_server=True,
+    replicas=True,
+    long=True,
+    alone=True,
+    cluster=lambda binaries, folder, _: Cluster("standalone", binaries, folder),
+)
+def programs_get_the_same_results_after_a_move_from_behind_a_proxy(c):
+    """The same where only a proxy checks the users, as RocketMQ recommends."""
+    source = set_up_rocketmq(c, authenticationEnabled="false", authorizationEnabled="false")
+    endpoint = source.start_proxy(rocketMQClusterName=CLUSTER, enableTopicMessageTypeCheck=False)
+    move_and_compare(c, source, endpoint, ["proxy"])

@@ -125,7 +125,7 @@ def a_cluster_of_rocketmq_moves_to_fulmar(c):
     topics = mirror.catch_up()
     check(sorted(topics) == [f"%DLQ%{GROUP}", f"%RETRY%{GROUP}", TOPIC], f"it copies {sorted(topics)}")
     check(len(c.cluster.control("topic", "describe", TOPIC)["queueStates"]) == 2 * QUEUES, "the topic has other queues")
-    check(c.cluster.control("group", "describe", GROUP)["maxAttempts"] == 6, "the group has other settings")
+    check(c.cluster.control("group", "describe", GROUP)["maxAttempts"] == 17, "an ignored setting counts now")
 
     rest += copy_while_all_is_killed(c, source, mirror, producer)
     mirror.catch_up()

@@ -114,8 +114,7 @@ class RocketMq:
             osPageCacheBusyTimeOutMills=20_000,
             diskMaxUsedSpaceRatio=95,
             registerNameServerPeriod=10_000,
-            **self._access,
-            **settings,
+            **self._access | settings,
         )
 
     def conf_of(self, name):
@@ -126,6 +125,24 @@ class RocketMq:
         config.write_text(
             "".join(f"{key}={value}\n" for key, value in {"bindAddress": "127.0.0.1", **settings}.items())
         )
+        return self._java_process(name, main, settings["listenPort"], "-c", str(config))
+
+    def start_proxy(self, **settings):
+        """A proxy that checks the users which the brokers store. Returns its address for classic clients.
+
+        It listens on all interfaces, so it needs a network of the test's own.
+        """
+        port = self._cluster.free_port()
+        settings |= {"proxyMode": "CLUSTER", "namesrvAddr": self.endpoint, "localServeAddr": "127.0.0.1"}
+        settings |= {"grpcServerPort": self._cluster.free_port(), "remotingListenPort": port}
+        for what in ("authentication", "authorization"):
+            provider = f"org.apache.rocketmq.proxy.auth.Proxy{what.title()}MetadataProvider"
+            settings |= {f"{what}Enabled": True, f"{what}MetadataProvider": provider}
+        (config := self._home / "conf" / "rmq-proxy.json").write_text(json.dumps(settings))
+        self.start(self._java_process("proxy", "proxy.ProxyStartup", port, "-pc", str(config)))
+        return self._cluster.address(port)
+
+    def _java_process(self, name, main, port, *arguments):
         command = [
             self._java,
             "-XX:TieredStopAtLevel=1",
@@ -138,12 +155,9 @@ class RocketMq:
             "-cp",
             str(self._jars),
             f"org.apache.rocketmq.{main}",
-            "-c",
-            str(config),
+            *arguments,
         ]
-        process = Process(
-            "rocketmq", name, command, self._home / f"{name}.log", settings["listenPort"], self._home / name
-        )
+        process = Process("rocketmq", name, command, self._home / f"{name}.log", port, self._home / name)
         self._cluster.processes.append(process)
         return process
 
@@ -156,7 +170,7 @@ class RocketMq:
             process.log.unlink(missing_ok=True)
             process.start()
         for process in processes:
-            while b"boot success" not in process.log.read_bytes():
+            while not re.search(b"boot success|startup successfully", process.log.read_bytes()):
                 check(process.is_alive() and time.monotonic() < deadline, f"RocketMQ does not start, see {process.log}")
                 time.sleep(0.2)
         while not all(broker.name.encode() in self._known_brokers() for broker in self.brokers if broker.is_alive()):

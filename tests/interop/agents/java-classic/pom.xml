@@ -54,5 +54,16 @@
         </dependency>
       </dependencies>
     </profile>
+    <!-- Only version 5 has one. -->
+    <profile>
+      <id>proxy</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-proxy</artifactId>
+          <version>${classic.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
   </profiles>
 </project>

@@ -76,6 +76,7 @@ public class ClassicAgent {
     if (group != null) {
       described.addProperty("message_group", group);
     }
+    described.addProperty("transaction_id", message.getTransactionId());
     described.addProperty("queue", message.getQueueId());
     described.addProperty("at_ms", (double) System.currentTimeMillis());
     return described;
