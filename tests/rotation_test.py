@@ -48,7 +48,14 @@ class Clone(unittest.TestCase):
 
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
-        for name in ("tools/test", "tools/release", "tools/environment", "VERSION", ".gitignore"):
+        for name in (
+            "tools/test",
+            "tools/release",
+            "tools/environment",
+            "VERSION",
+            ".gitignore",
+            "tests/previous/release.toml",
+        ):
             self.write(name, (ROOT / name).read_text())
         for path in ROOT.glob("tests/*.py"):
             self.write(f"tests/{path.name}", path.read_text())
