@@ -36,6 +36,7 @@ absl::StatusOr<bool> PositionCopy::Turn(const std::vector<TargetQueue>& queues, 
     if (group.progress.has_moved) continue;
     PlanScans(group);
     FULMAR_RETURN_IF_ERROR(NotePositions(group));
+    FULMAR_RETURN_IF_ERROR(NoteSkips(group));
   }
   scanned_for_.clear();
   FULMAR_RETURN_IF_ERROR(Scan(queues, groups));
@@ -122,6 +123,18 @@ absl::Status PositionCopy::NotePositions(Group& group) {
   for (const auto& [queue, position] : group.consumed) {
     passed[queue] = has_followed ? position : std::max(passed[queue], position);
     group.progress.ahead += passed[queue] - position;
+  }
+  return absl::OkStatus();
+}
+
+absl::Status PositionCopy::NoteSkips(Group& group) {
+  for (const Part& part : group.parts) {
+    const std::pair key(group.name, part.queue.name());
+    if (!part.was_changed && !skipping_.contains(key)) continue;
+    FULMAR_ASSIGN_OR_RETURN(const bool skips,
+                            IsAhead(target_, part.queue, part.place.cursor.value_or(0), group.note.passed));
+    skips ? void(skipping_.insert(key)) : void(skipping_.erase(key));
+    group.progress.skips = group.progress.skips || skips;
   }
   return absl::OkStatus();
 }

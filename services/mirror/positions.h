@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -25,6 +26,7 @@ struct GroupProgress {
   int64_t replayed = 0;  // The same, but because of a reset in Fulmar.
   int64_t ahead = 0;     // They are done in Fulmar, but a reset in RocketMQ has opened them again.
   int64_t direct = 0;    // They were sent to Fulmar, and wait there for its move. There may be more.
+  bool skips = false;    // Somebody has ended messages in Fulmar that it has not consumed in RocketMQ.
 };
 
 // Keeps the groups of one topic where they are in RocketMQ, until they move to Fulmar.
@@ -64,6 +66,7 @@ class PositionCopy {
     const TargetQueue& queue;
     Target::GroupPlace place;
     Scanned& scanned;
+    bool was_changed = place.done != scanned.done;  // by somebody else, as far as this process knows
     std::optional<QueueScan> scan = {};
     std::vector<Target::Consumed> requests = {};
   };
@@ -80,6 +83,7 @@ class PositionCopy {
   absl::StatusOr<bool> IsUsedInFulmar(const Group& group);
   void PlanScans(Group& group);
   absl::Status NotePositions(Group& group);
+  absl::Status NoteSkips(Group& group);
   absl::Status Scan(const std::vector<TargetQueue>& queues, std::vector<Group>& groups);
   absl::StatusOr<bool> Move(Group& group, Part& part);
   static void Count(Group& group);
@@ -90,6 +94,7 @@ class PositionCopy {
   std::map<std::string, GroupNote>& notes_;
   ByGroup scanned_for_;
   std::map<std::pair<std::string, std::string>, Scanned> scanned_;  // by group and queue
+  std::set<std::pair<std::string, std::string>> skipping_;
   std::map<std::string, GroupProgress> progress_;
 };
 

@@ -19,11 +19,8 @@ absl::Status ProblemIn(const nlohmann::json& object, const char* name = "problem
 nlohmann::json JsonOf(const std::map<std::string, GroupProgress>& groups) {
   nlohmann::json all = nlohmann::json::object();
   for (const auto& [name, group] : groups) {
-    all[name] = {{"moved", group.has_moved},
-                 {"repeats", group.repeats},
-                 {"replayed", group.replayed},
-                 {"ahead", group.ahead},
-                 {"direct", group.direct}};
+    all[name] = {{"moved", group.has_moved}, {"repeats", group.repeats}, {"replayed", group.replayed},
+                 {"ahead", group.ahead},     {"direct", group.direct},   {"skips", group.skips}};
   }
   return all;
 }
@@ -31,8 +28,8 @@ nlohmann::json JsonOf(const std::map<std::string, GroupProgress>& groups) {
 std::map<std::string, GroupProgress> GroupsIn(const nlohmann::json& topic) {
   std::map<std::string, GroupProgress> groups;
   for (const auto& [name, group] : ObjectIn(topic, "groups").items()) {
-    groups[name] = {FlagIn(group, "moved"), NumberIn(group, "repeats"), NumberIn(group, "replayed"),
-                    NumberIn(group, "ahead"), NumberIn(group, "direct")};
+    groups[name] = {FlagIn(group, "moved"),   NumberIn(group, "repeats"), NumberIn(group, "replayed"),
+                    NumberIn(group, "ahead"), NumberIn(group, "direct"),  FlagIn(group, "skips")};
   }
   return groups;
 }

@@ -350,6 +350,9 @@ void TopicCopy::NoteGroups() {
     }
     note(group.repeats, "would get ", group.repeats,
          " messages again, because they follow others that it has not consumed");
+    note(group.skips ? 1 : 0,
+         "is further in Fulmar, so it would not get some messages that it has not consumed in RocketMQ; if you do not "
+         "mean to skip them, reset it in Fulmar");
     note(group.replayed, "was set back in Fulmar by ", group.replayed,
          " messages, and stays there unless it consumes in RocketMQ");
     note(group.ahead, "was set back in RocketMQ by ", group.ahead,

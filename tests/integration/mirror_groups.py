@@ -67,6 +67,23 @@ def _(context):
     same(consume_all(server, "g", ["t"])[1], ["direct", "a", "b"], "what keeps the order of its message group")
 
 
+@case("mirror: the status names a group that was set forward in Fulmar, until it is as far in RocketMQ")
+def _(context):
+    server = context.server()
+    with StandIn() as source:
+        source.topic("t")
+        source.send("t", "abcd")
+        source.positions["t@g"] = {0: 1}
+        with mirroring(context, source, server):
+            check("further in Fulmar" not in succeeds(context), "a group that is level is named")
+            server.ctl("group", "reset-offset", "g", "--topic", "t", "--to", "latest")
+
+            check("group 'g' is further in Fulmar" in succeeds(context), "the skip is not named")
+
+            source.positions["t@g"] = {0: 4}
+            check("further in Fulmar" not in succeeds(context), "a group that has caught up is named")
+
+
 @case("mirror: a skip in RocketMQ takes nothing from a group that has moved", gate=True)
 def _(context):
     server = context.server()

@@ -146,7 +146,8 @@ absl::Status RunCheck(const MirrorOptions& options, const CheckOptions& how, con
   if (!how.folder.empty()) {
     FULMAR_ASSIGN_OR_RETURN(files, WriteFiles(how.folder, FilesOf(result, how.folder)));
   }
-  for (const std::string& path : files.kept) std::cerr << path << " has been edited, so it stays as it is\n";
+  for (const std::string& path : files.kept)
+    std::cerr << path << " has been edited, so it stays as it is, and is not checked\n";
   result.findings.merge(files.findings);
   const Sections sections = SectionsOf(result.findings, how.accepted);
   std::cout << (how.json ? AsJson(result, sections, files) : AsText(result, sections, files)) << std::flush;
