@@ -163,8 +163,10 @@ constexpr Cause kNoChannels{"no_channels", v1::Finding::NOTE,
 
 constexpr Cause kSubscriberVanished{
     "subscriber_vanished", v1::Finding::DEGRADED,
-    "Messages wait in channels of {topic} whose subscriber has gone without a word.",
+    "Messages wait in channels of {topic} whose subscriber has gone without a word, or has not listed its channels "
+    "since a restore or an undelete.",
     "Start a consumer that subscribes to them; `fulmarctl channel list {topic} --group {group} --behind` shows them. "
+    "Running clients list their channels every 30 s, but those for C# must be restarted. "
     "If nobody needs them, end these subscriptions with `fulmarctl subscription update {group} {topic} "
     "--from-members`."};
 

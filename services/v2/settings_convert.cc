@@ -65,11 +65,8 @@ void FillProducer(const SettingsOptions& options, pb::Settings* settings) {
   settings->mutable_publishing()->set_validate_message_type(options.validate_message_type);
 }
 
-// Node.js reads the policy's seconds as milliseconds. That matters in its lite consumer, which retries by itself and would use up all attempts
-// within a minute. No version is known to read them correctly, and a wait that is too long does less harm than a dead letter that is too early.
-int DelayFactorOfNode(const pb::Settings& settings) { return IsLiteConsumer(settings) ? 1000 : 1; }
-
 void FillLiteConsumer(pb::Settings* settings) {
+  if (settings->client_type() == pb::LITE_PUSH_CONSUMER) settings->mutable_backoff_policy()->set_max_attempts(kAttemptsOfLiteConsumer);
   pb::Subscription* subscription = settings->mutable_subscription();
   subscription->set_lite_subscription_quota(static_cast<int32_t>(index::kMaxChannelsOfClient));
   subscription->set_max_lite_topic_size(static_cast<int32_t>(index::kMaxChannelName));
@@ -83,8 +80,7 @@ void FillConsumer(const index::GroupDefinition& group, const SettingsOptions& op
   policy->Clear();
   policy->set_max_attempts(group.retry.max_attempts);
   if (settings->user_agent().language() == pb::NODE_JS) {
-    const int factor = DelayFactorOfNode(*settings);
-    SetExponential(delays.front() * factor, delays.back() * factor, policy);
+    SetExponential(delays.front(), delays.back(), policy);
   } else {
     for (const absl::Duration delay : delays) *policy->mutable_customized_backoff()->add_next() = ToProto(delay);
   }

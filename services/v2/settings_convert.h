@@ -34,6 +34,10 @@ absl::Status CheckSettings(const pb::Settings& settings, const CallInfo& call, c
 
 bool IsLiteConsumer(const pb::Settings& settings);
 
+// Lite push consumers would retry by themselves, also in a channel that they have lost. Told that there is one attempt,
+// they forward each failure to the dead letters at once, and the server takes that for one failed attempt.
+inline constexpr int32_t kAttemptsOfLiteConsumer = 1;
+
 // Whole name of the group that the settings speak of; empty for a producer.
 std::string GroupOf(const pb::Settings& settings, const CallInfo& call);
 

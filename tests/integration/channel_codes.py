@@ -24,13 +24,12 @@ def _(context):
     same(code_of_subscribing(server, "x" * 64), OK)
 
 
-@case("channel codes: a lite consumer in Node.js is told its retry delays in milliseconds, whatever its version")
+@case("channel codes: a lite push consumer is told that there is one attempt, and others the group's number")
 def _(context):
     server = context.server()
     server.ctl("topic", "create", "t", "--type", "lite")
     subscription = {"group": {"name": "g"}, "subscriptions": [{"topic": {"name": "t"}}]}
-    for version in ("1.0.8", "1.0.9", "1.0.10"):
-        agent = {"language": "NODE_JS", "version": version}
-        settings = {"clientType": "LITE_PUSH_CONSUMER", "subscription": subscription, "userAgent": agent}
-        answers, _ = call(server, MESSAGING + "Telemetry", {"settings": settings}, {"x-mq-client-id": version})
-        same(answers[0]["settings"]["backoffPolicy"]["exponentialBackoff"]["initial"], "1000s", version)
+    for kind, attempts in {"LITE_PUSH_CONSUMER": 1, "LITE_SIMPLE_CONSUMER": 17, "PUSH_CONSUMER": 17}.items():
+        settings = {"clientType": kind, "subscription": subscription}
+        answers, _ = call(server, MESSAGING + "Telemetry", {"settings": settings}, {"x-mq-client-id": kind})
+        same(answers[0]["settings"]["backoffPolicy"]["maxAttempts"], attempts, kind)

@@ -303,8 +303,10 @@ class SendAgain {
       if (reader.topics.contains(topic) && reader.group != session_.WholeName(arguments_.group) && reader.group != session_.WholeName("FULMAR_REDRIVE")) others.push_back(reader.group);
     }
     if (others.empty()) return;
-    std::cerr << "warning: other groups read topic " << topic << " and get these messages too: " << absl::StrJoin(others, ", ") << ". `dlq retry "
-              << arguments_.group << "` reaches that group alone\n";
+    std::cerr << "warning: other groups read topic " << topic << " and get these messages too: " << absl::StrJoin(others, ", ");
+    const auto described = Describe(topic);
+    if (!described.ok() || described->topic().type() != admin::v1::TOPIC_TYPE_LITE) std::cerr << ". `dlq retry " << arguments_.group << "` reaches that group alone";
+    std::cerr << "\n";
   }
 
   void WarnOfLosses(const std::string& topic) {

@@ -146,7 +146,8 @@ absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool j
                  "offsets (BROADCASTING) may skip some\n";
   }
   if (arguments.replace && MayHaveChannelOwners(session, name, arguments.is_group()))
-    std::cerr << "warning: exclusive channels have their owners from before the deletion; restart their consumers\n";
+    std::cerr << "warning: exclusive channels go to the first client that lists them. If they are read in C#, Node.js "
+                 "or Python, restart their consumers\n";
   for (const admin::v1::Deleted& one : AllDeleted(session, arguments).value_or(std::vector<admin::v1::Deleted>())) {
     if (one.name() != name || one.has_kept_until()) continue;
     std::cerr << "warning: the other " << arguments.kind

@@ -374,8 +374,6 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
       if (!answer.ok()) return answer.status();
       PrintGroup(answer->group(), invocation.json, "updated");
       if (absl::Status taken = CheckChannelsTaken(*group, answer->group()); !taken.ok()) return taken;
-      if (group->channels() == admin::v1::CHANNEL_MODE_EXCLUSIVE)
-        std::cerr << "warning: a group that becomes exclusive does not know who subscribed last; restart its consumers\n";
       return CheckReplaced(request.replace(), answer->replaced());
     };
   });

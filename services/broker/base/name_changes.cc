@@ -179,11 +179,18 @@ void NameChanges::OnRefused(const absl::Status& why) {
 
 // ---- after a restore
 
+static Term TermOfLastCatchUp(const ShardState& state) {
+  const auto note = state.logged_progress().find({index::kNamesGroup, {0, 0}, "", 0});
+  return {note == state.logged_progress().end() ? 0 : static_cast<int64_t>(note->second.sequence)};
+}
+
+bool IsFirstAfterRestore(const ShardContext& context) {
+  const Term caught_up = TermOfLastCatchUp(context.state);
+  return caught_up == context.term || log::HasJumpedPast(context.term, caught_up);
+}
+
 bool NameChanges::MustCatchUp() const {
-  const auto& notes = context_.state.logged_progress();
-  const auto note = notes.find({index::kNamesGroup, {0, 0}, "", 0});
-  const Term caught_up{note == notes.end() ? 0 : static_cast<int64_t>(note->second.sequence)};
-  return applies() && log::HasJumpedPast(context_.term, caught_up);
+  return applies() && log::HasJumpedPast(context_.term, TermOfLastCatchUp(context_.state));
 }
 
 void NameChanges::CatchUp(absl::AnyInvocable<void() &&> done) {

@@ -90,6 +90,9 @@ class NameChanges {
   Lifetime life_{context_.env.shard};
 };
 
+// Whether this leader is the first one of a log that was restored or recovered.
+bool IsFirstAfterRestore(const ShardContext& context);
+
 }  // namespace fulmar::broker
 
 #endif  // FULMAR_BROKER_BASE_NAME_CHANGES_H_

@@ -3,11 +3,13 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/base/name_changes.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/channel_start.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/index/deleted.h"
+#include "services/log/format/histories.h"
 
 namespace fulmar::broker {
 namespace {
@@ -46,6 +48,7 @@ struct ChannelSubscriptions::Change {
   uint64_t client = 0;
   bool is_partial = false;
   absl::btree_map<uint64_t, std::string_view> added;
+  size_t confirmed = 0;                                      // so many of those were unconfirmed
   std::vector<std::pair<uint64_t, uint64_t>> removed;        // client and channel
   absl::btree_map<uint64_t, std::vector<std::string>> lost;  // by the client that is to be told
   std::vector<uint64_t> unlisted;                            // channels of this client that its list lacks
@@ -69,9 +72,16 @@ ChannelSubscriptions::ChannelSubscriptions(ShardContext& context, Rules rules,
                                            absl::AnyInvocable<void(Subscription&)> wake)
     : context_(context), rules_(rules), wake_(std::move(wake)) {
   rules_.consumers.OnSelectsChannels([this](Subscription& place) {
+    // A new leader makes its places before any definition changes. So this one is new, or is back after a break.
+    place.channels()->trusts_rows = std::max(place.group->copy, place.topic->copy) < context_.leads_from;
+    if (!place.channels()->trusts_rows || IsFirstAfterRestore(context_)) BeginDoubt(*place.channels());
     Recount(place);
     wake_(place);
   });
+}
+
+void ChannelSubscriptions::BeginDoubt(ChannelReaders& readers) const {
+  if (!readers.doubt) readers.doubt = {.until_ms = context_.NowMs() + times::kReconnectsMs + times::kNextCallMs};
 }
 
 Subscription* ChannelSubscriptions::Find(uint64_t id) {
@@ -177,9 +187,13 @@ absl::StatusOr<ChannelSubscriptions::Change> ChannelSubscriptions::Plan(Subscrip
       if (members.Has(client, channel)) change.removed.emplace_back(client, channel);
       if (reserved != nullptr && reserved->client == client) change.unreserved.push_back(channel);
     }
-    if (!adds || crossed.contains(channel) || (is_exclusive && !PlanTakeover(members, channel, name, change))) continue;
+    if (!adds || crossed.contains(channel)) continue;
+    if (is_exclusive && !PlanTakeover(*place.channels(), channel, name, change)) continue;
     if (reserved != nullptr) change.unreserved.push_back(channel);
-    if (!members.Has(client, channel)) change.added[channel] = name;
+    if (!members.HasConfirmed(client, channel)) {
+      change.added[channel] = name;
+      if (members.Has(client, channel)) ++change.confirmed;
+    }
     for (const uint64_t other :
          is_exclusive || members.Has(client, channel) ? std::vector<uint64_t>() : members.SubscribersOf(channel)) {
       if (IsAbsent(other)) change.removed.emplace_back(other, channel);
@@ -192,15 +206,17 @@ absl::StatusOr<ChannelSubscriptions::Change> ChannelSubscriptions::Plan(Subscrip
   return change;
 }
 
-bool ChannelSubscriptions::PlanTakeover(const ChannelMembers& members, uint64_t channel, std::string_view name,
+bool ChannelSubscriptions::PlanTakeover(const ChannelReaders& readers, uint64_t channel, std::string_view name,
                                         Change& change) {
+  const ChannelMembers& members = readers.members;
   const auto lose = [&](uint64_t loser) {
     if (members.Has(loser, channel)) change.removed.emplace_back(loser, channel);
     change.lost[loser].emplace_back(name);
   };
   const ChannelMembers::Reservation* const reserved = members.ReservationOf(channel);
   const bool is_reserved = reserved != nullptr && reserved->client == change.client && reserved->name == name;
-  if (!change.is_partial && !is_reserved && members.FirstSubscriberOf(channel) != change.client) {
+  const bool is_its_own = is_reserved || members.LastSubscriberOf(channel) == change.client;
+  if (!change.is_partial && !is_its_own && !readers.IsUndecided(channel)) {
     lose(change.client);
     return false;
   }
@@ -215,7 +231,7 @@ bool ChannelSubscriptions::PlanTakeover(const ChannelMembers& members, uint64_t 
 absl::Status ChannelSubscriptions::CheckRoom(const Subscription& place, const SubscribeChannelsCommand& command,
                                              const Change& change) {
   const auto is_own = [&change](const auto& removal) { return removal.first == change.client; };
-  const size_t added = change.added.size(),
+  const size_t added = change.added.size() - change.confirmed,
                removed = static_cast<size_t>(std::ranges::count_if(change.removed, is_own)) + change.unlisted.size();
   const size_t own = place.channels()->members.CountOf(change.client) + added - removed;
   if (own > index::kMaxChannelsOfClient)
@@ -228,7 +244,7 @@ absl::Status ChannelSubscriptions::CheckRoom(const Subscription& place, const Su
     return errors::LiteSubscriptionQuotaExceeded(
         absl::StrCat("shard '", context_.options.name, "' has room for ", most,
                      " subscriptions to channels; raise server.client_memory_bytes"));
-  const size_t rows = added + change.moves.size();
+  const size_t rows = change.added.size() + change.moves.size();
   const absl::Status room =
       rows == 0 ? absl::OkStatus()
                 : context_.log->CanAppend(rows * 2 * index::kMaxChannelName, log::AppendClass::kInternal);
@@ -245,9 +261,12 @@ void ChannelSubscriptions::Apply(Subscription& place, const Change& change, Done
   for (const uint64_t channel : change.unlisted) rows.push_back(Lapse(place, change.client, channel));
   for (const uint64_t channel : change.unreserved) rows.push_back(EndReservation(place, channel));
   for (const auto& [channel, name] : change.added) {
-    members.Add(change.client, channel);
+    context_.NextSerial();
+    const SubscribedAt now{context_.term, context_.serials.mark()};
+    members.Add(change.client, channel, now);
+    if (auto& doubt = place.channels()->doubt) doubt->decided.insert(channel);
     QueueOf(place, channel).Want(channel, name);
-    rows.push_back({KeyOfSubscriber(place, change.client, name), kSubscriberValue});
+    rows.push_back({KeyOfSubscriber(place, change.client, name), EncodeSubscribedAt(now)});
     if (change.is_partial) members.NoteChange(change.client, channel, context_.NowMs());
   }
   for (const auto& [channel, offset] : change.moves) {
@@ -282,14 +301,18 @@ ChannelRow ChannelSubscriptions::Remove(Subscription& place, uint64_t client, ui
   ChannelMembers& members = place.channels()->members;
   ChannelQueue& queue = QueueOf(place, channel);
   members.Remove(client, channel);
-  members.FirstSubscriberOf(channel) ? members.Offer(channel) : queue.Unwant(channel);
+  if (members.LastSubscriberOf(channel)) {
+    members.Offer(channel);
+  } else if (queue.Unwant(channel)) {
+    rules_.changes.Changed(place.queues().At(place.HomeOf(channel)));
+  }
   return {KeyOfSubscriber(place, client, queue.NameOf(channel)), ""};
 }
 
 ChannelRow ChannelSubscriptions::Lapse(Subscription& place, uint64_t client, uint64_t channel) {
   ChannelMembers& members = place.channels()->members;
   ChannelRow row = Remove(place, client, channel);
-  if (place.group->definition.channels == index::ChannelMode::kExclusive && !members.FirstSubscriberOf(channel)) {
+  if (place.group->definition.channels == index::ChannelMode::kExclusive && !members.LastSubscriberOf(channel)) {
     members.Reserve(client, channel, QueueOf(place, channel).NameOf(channel));
     row.value = kReservedValue;
   }
@@ -342,7 +365,8 @@ bool ChannelSubscriptions::SweepPlace(Subscription& place, const common::SliceBu
   const auto* const stored = context_.state.subscriptions().FindLive(place.group->definition, place.topic_id);
   ChannelMembers& members = place.channels()->members;
   const auto is_absent = [this](uint64_t client) { return IsAbsent(client); };
-  bool waits = false;
+  if (auto& doubt = place.channels()->doubt; doubt && now_ms >= doubt->until_ms) doubt.reset();
+  bool waits = std::ranges::any_of(members.WithUnconfirmed(), [&](uint64_t one) { return HasMessageFor(place, one); });
   for (const auto& [client, noted_ms] : members.Sweep(now_ms, is_absent)) {
     const int64_t since_ms = noted_ms.value_or(now_ms);
     members.NoteAbsent(client, since_ms);
@@ -413,7 +437,10 @@ bool ChannelSubscriptions::LoadSome(Subscription& place) {
         ChannelQueue& queue = QueueOf(place, channel);
         if (const std::string_view known = queue.NameOf(channel); !known.empty() && known != key.channel) return;
         queue.Want(channel, key.channel);
-        readers.members.Add(key.owner, channel);
+        const SubscribedAt at = DecodeSubscribedAt(value);
+        const bool is_trusted = readers.trusts_rows && !log::HasJumpedPast(context_.term, at.term);
+        readers.members.Add(key.owner, channel, is_trusted ? at : ChannelMembers::kUnconfirmed);
+        if (!is_trusted) BeginDoubt(readers);
       });
   context_.state.ReportDamage(is_done.status());
   readers.loads_from = is_done.value_or(false) ? std::nullopt : std::optional(from);

@@ -24,6 +24,11 @@ namespace fulmar::broker {
 // An exclusive channel belongs to the client that added it last. Some clients never hear of a loss and go on listing
 // the channel, so a list gives back only what the log has reserved for that client.
 //
+// The rows may be outdated after a restore, and after a time in which the group took no subscriptions: it or its topic
+// was deleted, or it got all channels. Then only the clients know what they want. So a stored subscription delivers
+// nothing until its client has listed it, and until all living clients have called, a list also takes exclusive
+// channels that nobody has got since.
+//
 // Borrows everything. Leader only, and also while it claims. Crash: what was answered is kept.
 class ChannelSubscriptions {
  public:
@@ -65,7 +70,7 @@ class ChannelSubscriptions {
   // Changes nothing.
   absl::StatusOr<Change> Plan(Subscription& place, const SubscribeChannelsCommand& command);
   // The part of Plan() for one channel that the client adds or lists in an exclusive group. False: it does not get it.
-  static bool PlanTakeover(const ChannelMembers& members, uint64_t channel, std::string_view name, Change& change);
+  static bool PlanTakeover(const ChannelReaders& readers, uint64_t channel, std::string_view name, Change& change);
   absl::Status CheckRoom(const Subscription& place, const SubscribeChannelsCommand& command, const Change& change);
   void Apply(Subscription& place, const Change& change, DoneStatus done);
   ChannelRow Remove(Subscription& place, uint64_t client, uint64_t channel);
@@ -78,6 +83,7 @@ class ChannelSubscriptions {
   bool HasMessageFor(Subscription& place, uint64_t client);
   bool IsAbsent(uint64_t client) const { return rules_.clients.IsAbsent(client, context_.NowMs()); }
   void Recount(const Subscription& place);
+  void BeginDoubt(ChannelReaders& readers) const;
   void AnswerWaiting();
   // False: it has to wait for the log.
   bool LoadSome(Subscription& place);

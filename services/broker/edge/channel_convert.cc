@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -9,6 +10,7 @@
 #include "services/broker/edge/call_names_convert.h"
 #include "services/broker/edge/client_of.h"
 #include "services/v2/client_traits.h"
+#include "services/v2/settings_convert.h"
 
 namespace fulmar::broker {
 
@@ -62,6 +64,23 @@ absl::StatusOr<SubscribeChannelsCommand> ToSubscribeCommand(const pb::SyncLiteSu
   FULMAR_ASSIGN_OR_RETURN(command.start, ToChannelStart(request.offset_option()));
   command.channels = ChannelsMeantBy(request, call);
   return command;
+}
+
+bool ReportsOneFailure(const pb::ForwardMessageToDeadLetterQueueRequest& request) {
+  return !request.lite_topic().empty() && request.max_delivery_attempts() == v2edge::kAttemptsOfLiteConsumer;
+}
+
+ChangeInvisibleCommand ToFailedAttempt(DeadLetterCommand forward) {
+  return {.client = std::move(forward.client),
+          .topic = std::move(forward.topic),
+          .group = std::move(forward.group),
+          .receipt_handle = std::move(forward.receipt_handle),
+          .message_id = std::move(forward.message_id),
+          .has_failed = true};
+}
+
+absl::Status AnswerToFailure(const absl::Status& status) {
+  return V2CodeOf(status) == pb::INVALID_RECEIPT_HANDLE ? absl::OkStatus() : status;
 }
 
 }  // namespace fulmar::broker

@@ -241,7 +241,8 @@ void MessagingHandler::ForwardMessageToDeadLetterQueue(common::UnaryCall* unary,
                             .message_id = request->message_id(),
                             .delivery_attempt = request->delivery_attempt()};
   if (const absl::Status status = CheckConsumer(call, command.topic, command.group); !status.ok()) return reply.End(status);
-  shard_.ForwardToDeadLetter(std::move(command), [reply](absl::Status status) { reply.EndOnLoop(std::move(status)); });
+  if (!ReportsOneFailure(*request)) return shard_.ForwardToDeadLetter(std::move(command), [reply](absl::Status status) { reply.EndOnLoop(std::move(status)); });
+  shard_.ChangeInvisible(ToFailedAttempt(std::move(command)), [reply](const absl::StatusOr<std::string>& handle) { reply.EndOnLoop(AnswerToFailure(handle.status())); });
 }
 
 void MessagingHandler::PullMessage(common::ServerCall* stream, const pb::PullMessageRequest* request) {

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "absl/container/btree_set.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/group_calls.h"
 #include "services/broker/queue/channel_members.h"
@@ -22,12 +23,24 @@ namespace fulmar::broker {
 struct ChannelReaders {
   ChannelMembers members;
   std::optional<std::string> loads_from = "";  // the next key to load; empty: the first; nothing: all are loaded
-  bool wait_for_vanished = false;  // at the last look, a message was there for a subscriber that has vanished
+  bool trusts_rows = true;                     // else all stored subscriptions are loaded as unconfirmed
+  bool wait_for_vanished = false;  // at the last look, a message waited for a vanished or unconfirmed subscriber
+
+  // While the log may lack takeovers, the first client that lists an exclusive channel gets it.
+  struct Doubt {
+    int64_t until_ms = 0;
+    absl::btree_set<uint64_t> decided;  // the channels that a client has got since
+  };
+  std::optional<Doubt> doubt;
 
   // A group that has just become exclusive may still have several subscribers of a channel.
   bool MayGet(const index::GroupDefinition& group, uint64_t client, uint64_t channel) const {
-    return group.channels == index::ChannelMode::kExclusive ? members.FirstSubscriberOf(channel) == client
-                                                            : members.Has(client, channel);
+    return members.HasConfirmed(client, channel) &&
+           (group.channels != index::ChannelMode::kExclusive || members.LastSubscriberOf(channel) == client);
+  }
+  bool IsUndecided(uint64_t channel) const {
+    const std::optional<uint64_t> last = members.LastSubscriberOf(channel);
+    return doubt && !doubt->decided.contains(channel) && !(last && members.HasConfirmed(*last, channel));
   }
 };
 

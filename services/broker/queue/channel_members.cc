@@ -12,17 +12,20 @@ const ChannelMembers::Member& ChannelMembers::Of(uint64_t client) const {
   return member == members_.end() ? nobody : member->second;
 }
 
-bool ChannelMembers::Add(uint64_t client, uint64_t channel) {
-  members_[client].channels.insert(channel);
-  return subscribers_.insert({channel, client}).second;
+void ChannelMembers::Add(uint64_t client, uint64_t channel, SubscribedAt at) {
+  Member& member = members_[client];
+  member.channels.insert(channel);
+  if (at == kUnconfirmed) ++member.unconfirmed;
+  if (std::exchange(subscribers_[{channel, client}], at) == kUnconfirmed) --member.unconfirmed;
 }
 
-bool ChannelMembers::Remove(uint64_t client, uint64_t channel) {
-  if (subscribers_.erase({channel, client}) == 0) return false;
+void ChannelMembers::Remove(uint64_t client, uint64_t channel) {
+  const auto removed = subscribers_.extract({channel, client});
+  if (removed.empty()) return;
   Member& member = members_.at(client);
+  if (removed.mapped() == kUnconfirmed) --member.unconfirmed;
   member.channels.erase(channel);
   member.offers.erase(channel);
-  return true;
 }
 
 void ChannelMembers::NoteChange(uint64_t client, uint64_t channel, int64_t now_ms) {
@@ -76,15 +79,39 @@ std::vector<ChannelMembers::Absent> ChannelMembers::Sweep(int64_t now_ms,
   return absent;
 }
 
-std::optional<uint64_t> ChannelMembers::FirstSubscriberOf(uint64_t channel) const {
-  const auto first = subscribers_.lower_bound({channel, 0});
-  return first == subscribers_.end() || first->first != channel ? std::nullopt : std::optional(first->second);
+bool ChannelMembers::HasConfirmed(uint64_t client, uint64_t channel) const {
+  const auto found = subscribers_.find({channel, client});
+  return found != subscribers_.end() && found->second != kUnconfirmed;
+}
+
+std::vector<uint64_t> ChannelMembers::WithUnconfirmed() const {
+  std::vector<uint64_t> clients;
+  for (const auto& [client, member] : members_) {
+    if (member.unconfirmed > 0) clients.push_back(client);
+  }
+  return clients;
+}
+
+template <class Visit>
+void ChannelMembers::ForEachSubscriberOf(uint64_t channel, Visit visit) const {
+  for (auto it = subscribers_.lower_bound({channel, 0}); it != subscribers_.end() && it->first.first == channel; ++it)
+    visit(it->first.second, it->second);
+}
+
+std::optional<uint64_t> ChannelMembers::LastSubscriberOf(uint64_t channel) const {
+  std::optional<uint64_t> last;
+  SubscribedAt latest;
+  ForEachSubscriberOf(channel, [&](uint64_t client, SubscribedAt at) {
+    if (last && at <= latest) return;
+    last = client;
+    latest = at;
+  });
+  return last;
 }
 
 std::vector<uint64_t> ChannelMembers::SubscribersOf(uint64_t channel) const {
   std::vector<uint64_t> clients;
-  for (auto it = subscribers_.lower_bound({channel, 0}); it != subscribers_.end() && it->first == channel; ++it)
-    clients.push_back(it->second);
+  ForEachSubscriberOf(channel, [&clients](uint64_t client, SubscribedAt /*at*/) { clients.push_back(client); });
   return clients;
 }
 
@@ -96,10 +123,10 @@ std::vector<uint64_t> ChannelMembers::ChannelsOf(uint64_t client) const {
 size_t ChannelMembers::CountOf(uint64_t client) const { return Of(client).channels.size(); }
 
 void ChannelMembers::Offer(uint64_t channel) {
-  for (auto it = subscribers_.lower_bound({channel, 0}); it != subscribers_.end() && it->first == channel; ++it) {
-    members_.at(it->second).offers.insert(channel);
-    woken_.insert(it->second);
-  }
+  ForEachSubscriberOf(channel, [&](uint64_t client, SubscribedAt /*at*/) {
+    members_.at(client).offers.insert(channel);
+    woken_.insert(client);
+  });
 }
 
 size_t ChannelMembers::OffersOf(uint64_t client) const { return Of(client).offers.size(); }

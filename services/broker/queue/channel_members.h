@@ -12,6 +12,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
+#include "services/broker/state/channel_records.h"
 
 namespace fulmar::broker {
 
@@ -20,12 +21,16 @@ namespace fulmar::broker {
 // An *offer* says that a member should look at a channel. It may be outdated, but each subscriber of a channel whose
 // head can be taken has one. So a receive never searches its idle channels.
 //
+// A subscription may be *unconfirmed*: it was stored before something that its client may have outlived with other
+// wishes. It keeps the channel in the lag, but gets no messages.
+//
 // Pure data. Times are milliseconds of the steady clock.
 class ChannelMembers {
  public:
-  // Both return false if nothing has changed.
-  bool Add(uint64_t client, uint64_t channel);
-  bool Remove(uint64_t client, uint64_t channel);
+  static constexpr SubscribedAt kUnconfirmed{.term = {-1}};
+  // Also replaces the time of a subscription that exists.
+  void Add(uint64_t client, uint64_t channel, SubscribedAt at);
+  void Remove(uint64_t client, uint64_t channel);
   // The client has added or lost the channel by a single change. A complete list may have crossed that on its way.
   void NoteChange(uint64_t client, uint64_t channel, int64_t now_ms);
   absl::btree_set<uint64_t> ChangedLately(uint64_t client) const;
@@ -51,7 +56,10 @@ class ChannelMembers {
   std::vector<Absent> Sweep(int64_t now_ms, absl::FunctionRef<bool(uint64_t client)> is_absent);
 
   bool Has(uint64_t client, uint64_t channel) const { return subscribers_.contains({channel, client}); }
-  std::optional<uint64_t> FirstSubscriberOf(uint64_t channel) const;
+  bool HasConfirmed(uint64_t client, uint64_t channel) const;
+  std::vector<uint64_t> WithUnconfirmed() const;
+  // The one that has subscribed last. Unconfirmed ones count as the earliest.
+  std::optional<uint64_t> LastSubscriberOf(uint64_t channel) const;
   std::vector<uint64_t> SubscribersOf(uint64_t channel) const;
   std::vector<uint64_t> ChannelsOf(uint64_t client) const;
   size_t CountOf(uint64_t client) const;
@@ -73,14 +81,17 @@ class ChannelMembers {
   struct Member {
     absl::btree_set<uint64_t> channels, offers, reserved;
     uint64_t last_offer = 0;
+    size_t unconfirmed = 0;
     std::vector<std::pair<int64_t, uint64_t>> changes;  // time and channel
     std::optional<int64_t> absent_since_ms;
   };
   // Returns an empty one for a client without subscriptions.
   const Member& Of(uint64_t client) const;
+  template <class Visit>
+  void ForEachSubscriberOf(uint64_t channel, Visit visit) const;
 
   std::map<uint64_t, Member> members_;
-  absl::btree_set<std::pair<uint64_t, uint64_t>> subscribers_;  // channel and client
+  absl::btree_map<std::pair<uint64_t, uint64_t>, SubscribedAt> subscribers_;  // by channel and client
   absl::btree_set<uint64_t> woken_;
   absl::btree_map<uint64_t, Reservation> reservations_;
 };

@@ -32,10 +32,14 @@ ChannelQueue::Channel& ChannelQueue::EnsureChannel(uint64_t hash, std::string_vi
 
 void ChannelQueue::Want(uint64_t hash, std::string_view name) { EnsureChannel(hash, name).is_wanted = true; }
 
-void ChannelQueue::Unwant(uint64_t hash) {
+bool ChannelQueue::Unwant(uint64_t hash) {
   Channel& channel = *FindChannel(hash);
   channel.is_wanted = false;
   LookAt(hash, channel);
+  const auto line = lines_.find(hash);
+  const Flight* const head = line == lines_.end() ? nullptr : Find(line->second.head);
+  return head != nullptr && head->paused && head->nacked &&
+         Return(line->second.head, head->serial, store_.Times().now_ms);
 }
 
 ChannelRow ChannelQueue::PlanMove(uint64_t hash, int64_t offset) {

@@ -61,7 +61,8 @@ class ChannelQueue final : public OrderedQueue {
   // ---- choosing
   // Work() opens it, and offers its head. NameOf() must be empty or `name`.
   void Want(uint64_t hash, std::string_view name);
-  void Unwant(uint64_t hash);
+  // It also ends a pause during which nobody works on the channel, and returns whether it has.
+  bool Unwant(uint64_t hash);
   // A wanted channel offers nothing until it has moved. That waits until nothing of it is out, so that no listener ends
   // on an older message. For the same reason it waits for AllowMove(), which says that the returned row is durable.
   ChannelRow PlanMove(uint64_t hash, int64_t offset);

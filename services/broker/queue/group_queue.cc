@@ -198,7 +198,7 @@ bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
 void GroupQueue::TakeBack(int64_t offset, Flight& flight, int64_t now_ms) {
   ClearTime(offset, flight);
   flight.state = Flight::State::kWaiting;
-  flight.auto_renew = flight.acked = false;
+  flight.auto_renew = flight.acked = flight.paused = false;
   flight.suspect = flight.alone;
   if (!flight.untried && flight.attempt > 0) --flight.attempt;
   flight.until_ms = now_ms;

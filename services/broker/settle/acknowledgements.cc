@@ -44,6 +44,8 @@ absl::Status RefuseState(GroupQueue::Handle state) {
                                             : Refuse("the message was delivered again since, or has a newer handle, or its group was reset");
 }
 
+absl::Status RefuseLostChannel() { return Refuse("its channel has another subscriber now"); }
+
 // The shorter one of the topic and of the message; infinite if neither has one.
 absl::Duration TimeToLive(const index::TopicDefinition& topic, std::string_view record) {
   const absl::Duration of_topic = topic.message_ttl > absl::ZeroDuration() ? topic.message_ttl : absl::InfiniteDuration();
@@ -168,7 +170,7 @@ uint64_t Acknowledgements::ChannelAt(const Target& target) {
 
 bool Acknowledgements::HasLostChannel(const Target& target, uint64_t client) { return target.queue->subscription.IsOthersChannel(ChannelAt(target), client, clients_); }
 
-bool Acknowledgements::RepeatIfLate(const Target& target, const ClientRef& client) {
+bool Acknowledgements::RepeatIfLate(const Target& target, const ClientRef& client, Listener listener) {
   SubscribedQueue& queue = *target.queue;
   const ReceiptHandle& handle = target.handle;
   OrderedQueue* const order = queue.progress.ordered();
@@ -178,6 +180,7 @@ bool Acknowledgements::RepeatIfLate(const Target& target, const ClientRef& clien
   const ChannelReaders* const readers = queue.subscription.channels();
   const bool has_left_channel = readers != nullptr && target.state != GroupQueue::Handle::kCurrent &&
                                 !readers->members.Has(ClientHash(client.client_id, client.nonce), ChannelAt(target));
+  if (has_left_channel && listener == Listener::kGaveUp) return false;
   // What the group never had stays so: the messages before its start, and those that a reset has skipped.
   std::optional<int64_t> from;
   if (queue.reset_mark.Voids(handle)) {
@@ -210,6 +213,13 @@ void Acknowledgements::ReturnUnseen(const Target& target) {
   if (flight != nullptr) target.queue->progress.Return(target.handle.offset, flight->serial, context_.NowMs());
 }
 
+void Acknowledgements::HandBack(const Target& target, const ClientRef& client) {
+  SubscribedQueue& queue = *target.queue;
+  ReturnUnseen(target);
+  changes_.Changed(queue);
+  context_.trace.Add(TraceKind::kReturned, queue.queue.id, target.handle.offset, target.handle.attempt, queue.subscription.group_name(), client.client_id);
+}
+
 Acknowledgements::Acked Acknowledgements::AckAll(const AckCommand& command, int64_t now_ms) {
   Acked acked{.statuses = std::vector<absl::Status>(command.entries.size())};
   std::vector<absl::Status>& statuses = acked.statuses;
@@ -219,7 +229,7 @@ Acknowledgements::Acked Acknowledgements::AckAll(const AckCommand& command, int6
   HandleBytes scratch;
   for (size_t i = 0; i < statuses.size(); ++i) {
     const absl::StatusOr<Target> target = Resolve(command.entries.at(i).receipt_handle, command.group, command.topic, scratch, &last);
-    if (target.ok() && RepeatIfLate(*target, command.client)) acked.repeats = true;
+    if (target.ok() && RepeatIfLate(*target, command.client, Listener::kFinished)) acked.repeats = true;
     if (target.ok() && OutlastsCrashes(target->queue->progress, target->handle.offset)) acked.must_be_kept = true;
     statuses[i] = target.ok() ? AckOne(*target, now_ms) : target.status();
     if (!statuses[i].ok()) continue;
@@ -257,7 +267,7 @@ void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Do
   const absl::StatusOr<Target> target = Resolve(command.receipt_handle, command.group, command.topic, scratch);
   if (!target.ok()) return std::move(done)(target.status());
   if (target->state != GroupQueue::Handle::kCurrent) {
-    if (!command.is_unseen) RepeatIfLate(*target, command.client);
+    if (!command.is_unseen) RepeatIfLate(*target, command.client, Listener::kGaveUp);
     return std::move(done)(RefuseState(target->state));
   }
 
@@ -266,14 +276,13 @@ void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Do
   // On its way to the dead letters: given back now, it would be there and here.
   if (dead_letters_.Moving(queue, handle.offset)) return std::move(done)(RefuseState(GroupQueue::Handle::kStale));
   if (OutlastsCrashes(queue.progress, handle.offset)) done = OnceKept(progress_, std::move(done));
-  if (command.is_unseen) {
-    ReturnUnseen(*target);
-    changes_.Changed(queue);
-    context_.trace.Add(TraceKind::kReturned, queue.queue.id, handle.offset, handle.attempt, command.group, command.client.client_id);
+  const Flight* const known = queue.progress.Find(handle.offset);
+  const bool has_lost_channel = HasLostChannel(*target, client), gives_up = command.has_failed || (known != nullptr && known->auto_renew);
+  if (command.is_unseen || (has_lost_channel && gives_up)) {
+    HandBack(*target, command.client);
     return std::move(done)(command.receipt_handle);
   }
-  const Flight* const known = queue.progress.Find(handle.offset);
-  if ((known == nullptr || !known->auto_renew) && HasLostChannel(*target, client)) return std::move(done)(Refuse("its channel has another subscriber now"));
+  if (has_lost_channel) return std::move(done)(RefuseLostChannel());
   const absl::StatusOr<absl::Duration> invisible = command.pauses ? PauseFor(command.invisible_duration)
                                                                   : InvisibleFor(command.invisible_duration, known, queue.subscription.group->definition.retry, context_.options);
   if (!invisible.ok()) return std::move(done)(invisible.status());
@@ -293,15 +302,19 @@ void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Do
 }
 
 void Acknowledgements::ForwardToDeadLetter(const DeadLetterCommand& command, DoneStatus done) {
-  clients_.Touch(command.client, context_.NowMs());
+  const uint64_t client = clients_.Touch(command.client, context_.NowMs());
   HandleBytes scratch;
   const absl::StatusOr<Target> target = Resolve(command.receipt_handle, command.group, command.topic, scratch);
   if (!target.ok()) return std::move(done)(target.status());
-  RepeatIfLate(*target, command.client);
+  RepeatIfLate(*target, command.client, Listener::kGaveUp);
   // Clients repeat a forward until it succeeds, whatever the error: one that was done before must say so.
   if (target->state == GroupQueue::Handle::kDone) return std::move(done)(absl::OkStatus());
-  if (target->state == GroupQueue::Handle::kStale && !dead_letters_.Moving(*target->queue, target->handle.offset)) {
-    return std::move(done)(RefuseState(target->state));
+  if (!dead_letters_.Moving(*target->queue, target->handle.offset)) {
+    if (target->state == GroupQueue::Handle::kStale) return std::move(done)(RefuseState(target->state));
+    if (HasLostChannel(*target, client)) {
+      HandBack(*target, command.client);
+      return std::move(done)(RefuseLostChannel());
+    }
   }
   if (OutlastsCrashes(target->queue->progress, target->handle.offset)) done = OnceKept(progress_, std::move(done));
   target->queue->subscription.failures.NoteFailed(command.client.client_id, target->handle.attempt, context_.NowMs());

@@ -62,16 +62,18 @@ class Acknowledgements {
   Acked AckAll(const AckCommand& command, int64_t now_ms);
   absl::Status AckOne(const Target& target, int64_t now_ms);
   // For each outcome that a listener reports. True: later messages of the message group come again.
-  bool RepeatIfLate(const Target& target, const ClientRef& client);
+  enum class Listener { kFinished, kGaveUp };
+  bool RepeatIfLate(const Target& target, const ClientRef& client, Listener listener);
   // 0 unless the group selects channels.
   uint64_t ChannelAt(const Target& target);
-  // Then the client may finish the message, but gets no more time for it.
+  // Then the client may finish the message, but gets no more time for it. If it gives up, that does not count, and the subscriber gets the message at once.
   bool HasLostChannel(const Target& target, uint64_t client);
   // The client's time counts. It is never refused, because push consumers would repeat the call for ever.
   absl::Duration PauseFor(absl::Duration asked) const;
   bool IsOfLastLeader(const ReceiptHandle& handle) const { return context_.term.value - handle.term.value <= 1; }
-  // Of a current handle.
+  // Both are for a current handle. The second also reports the change.
   void ReturnUnseen(const Target& target);
+  void HandBack(const Target& target, const ClientRef& client);
   // The two steps of Resolve(): once for a handle, and once for each of its messages. `verify` checks the tag.
   absl::StatusOr<Subscription*> SubscriptionOf(const ReceiptHandle& handle, uint8_t key_id, std::string_view group, std::string_view topic,
                                                absl::FunctionRef<bool(const HandleKey& key, std::string_view topic)> verify);

@@ -59,6 +59,12 @@ bool IsOutcome(SettleCommand::Action action) {
   return action == Action::kDone || action == Action::kRetry || action == Action::kDeadLetter;
 }
 
+bool GivesUp(const SettleCommand& command) {
+  using Action = SettleCommand::Action;
+  const bool pauses = command.action == Action::kUnseen && command.duration.has_value();
+  return command.action == Action::kRetry || command.action == Action::kDeadLetter || pauses;
+}
+
 // Without renewals, a retry looks like any other invisible time, and counts as a failure when that ends.
 void NoteOutcome(const SettleCommand& command, int32_t attempt, int64_t now_ms, FailureRuns& failures) {
   using Action = SettleCommand::Action;
@@ -165,8 +171,14 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
   using Action = SettleCommand::Action;
   SubscribedQueue& queue = *target.queue;
   const ReceiptHandle& handle = target.handle;
-  if (IsOutcome(command.action) && RepeatIfLate(target, command.stream.client)) settlement.repeats = true;
+  const Listener listener = command.action == Action::kDone ? Listener::kFinished : Listener::kGaveUp;
+  if (IsOutcome(command.action) && RepeatIfLate(target, command.stream.client, listener)) settlement.repeats = true;
   const bool moving = dead_letters_.Moving(queue, handle.offset);
+  if (GivesUp(command) && target.state == GroupQueue::Handle::kCurrent && !moving &&
+      HasLostChannel(target, settlement.client)) {
+    HandBack(target, command.stream.client);
+    return false;
+  }
   if (command.action == Action::kDeadLetter) {
     if (target.state == GroupQueue::Handle::kStale && !moving) return false;
     if (target.state != GroupQueue::Handle::kDone) dead_letters_.Move(queue, handle.offset, settlement.BeginPart());

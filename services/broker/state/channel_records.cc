@@ -64,6 +64,22 @@ std::string PrefixOfSubscribers(uint32_t topic_id, uint64_t group_id) {
   return EncodeChannelKey({ChannelKey::Kind::kSubscriber, topic_id, group_id, 0, ""}).substr(0, kOwnerOfKeyAt);
 }
 
+std::string EncodeSubscribedAt(SubscribedAt at) {
+  std::string value;
+  index::ByteWriter writer(value);
+  writer.U8(kChannelLayout);
+  writer.SignedVarint(at.term.value);
+  writer.Varint(at.serials);
+  return value;
+}
+
+SubscribedAt DecodeSubscribedAt(std::string_view value) {
+  index::ByteReader reader(value);
+  reader.U8();
+  if (reader.rest().empty()) return {};
+  return {.term = {reader.SignedVarint()}, .serials = reader.Varint()};
+}
+
 std::string EncodeStoredPosition(const StoredPosition& stored) {
   constexpr size_t kUsualBytes = 95;
   std::string bytes;

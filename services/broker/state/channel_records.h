@@ -35,8 +35,17 @@ struct ChannelKey {
 std::string EncodeChannelKey(const ChannelKey& key);
 std::optional<ChannelKey> DecodeChannelKey(std::string_view bytes);
 std::string PrefixOfSubscribers(uint32_t topic_id, uint64_t group_id);
-// The values of a subscriber's row. With the second, an exclusive channel is only reserved for it.
-inline constexpr char kSubscriberValue[] = "\1", kReservedValue[] = "\2";
+
+// When a client has subscribed to a channel. This is the value of its row. Rows of version 0.3.0 have zeros.
+struct SubscribedAt {
+  Term term;
+  uint64_t serials = 0;
+  friend auto operator<=>(const SubscribedAt&, const SubscribedAt&) = default;
+};
+std::string EncodeSubscribedAt(SubscribedAt at);
+SubscribedAt DecodeSubscribedAt(std::string_view value);
+// With this value instead, an exclusive channel is only reserved for the client.
+inline constexpr char kReservedValue[] = "\2";
 
 // How far a group is in one channel.
 struct ChannelPosition {

@@ -7,7 +7,10 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/testing/channel_messages.h"
 #include "services/broker/testing/shard_world.h"
+#include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
+#include "services/log/backup/log_copy.h"
+#include "services/log/testing/plain_copy.h"
 
 namespace fulmar::broker {
 
@@ -36,6 +39,16 @@ struct ChannelWorld : ShardWorld {
   void Crash() {
     LosePower();
     Begin();
+  }
+  absl::Status BackUp() { return log::CopyLog(files, options.log.dir, absl::StrCat("/backup-", ++backups)).status(); }
+  // From the last backup.
+  absl::Status Restore() {
+    Stop();
+    options.log.dir = absl::StrCat("/restored-", backups);
+    kv = std::make_unique<index::MemKv>();
+    FULMAR_RETURN_IF_ERROR(log::RestoreLog(files, absl::StrCat("/backup-", backups), options.log.dir, 1).status());
+    Begin();
+    return absl::OkStatus();
   }
   // The clients in `alive` go on beating meanwhile.
   void Pass(absl::Duration time) {
@@ -89,6 +102,20 @@ struct ChannelWorld : ShardWorld {
                                          .pauses = pauses};
     return Ask<std::string>([&](auto done) { shard->ChangeInvisible(command, done); });
   }
+  // As the edge reports the failure of a lite push consumer.
+  absl::Status ReportFailure(const std::string& client, const Delivered& message) {
+    const ChangeInvisibleCommand command{.client = {.client_id = client},
+                                         .topic = "chat",
+                                         .group = "g",
+                                         .receipt_handle = message.receipt_handle,
+                                         .has_failed = true};
+    return Ask<std::string>([&](auto done) { shard->ChangeInvisible(command, done); }).status();
+  }
+  absl::Status Bury(const std::string& client, const Delivered& message) {
+    return Do([&](auto done) {
+      shard->ForwardToDeadLetter({{.client_id = client}, "chat", "g", message.receipt_handle}, done);
+    });
+  }
   // All that the client can get now, acknowledged.
   Names Read(const std::string& client) {
     Names bodies;
@@ -118,7 +145,7 @@ struct ChannelWorld : ShardWorld {
 
   common::LogCapture quiet;
   Names alive = {"x", "y", "z"}, told;
-  int receives = 0;
+  int receives = 0, backups = 0;
 };
 
 }  // namespace fulmar::broker

@@ -63,6 +63,12 @@ class LiteTopic:
         listed = self.c.cluster.control("channel", "list", self.name, "--group", self.group, "--subscribed")
         return {row["name"]: row for row in listed["channels"]}
 
+    def await_failures(self, count):
+        def waiting():
+            return self.c.cluster.control("group", "deliveries", self.group, "--waiting", "--max", count + 1)
+
+        wait_until(lambda: len(waiting()) == count, f"the server has not heard of {count} failures")
+
     def await_acknowledgements(self):
         wait_until(lambda: not any(int(row["lag"]) for row in self.subscribed().values()), "the lag does not end")
 
@@ -246,7 +252,7 @@ def channels_end_with_their_client(c):
 
 @scenario(LITE)
 def a_failed_message_blocks_its_channel_until_it_is_dead(c):
-    """Each attempt waits for the group's delay, whether the client or the server retries. Redrive keeps the channel."""
+    """Each attempt waits for the group's delay. Redrive keeps the channel."""
     topic = LiteTopic(c)
     topic.send("red:0", tag="bad")
     consumer = topic.push("red", "blue", fail_tag="bad")
@@ -259,6 +265,40 @@ def a_failed_message_blocks_its_channel_until_it_is_dead(c):
     consumer.unsubscribe("red")
     c.cluster.control("dlq", "redrive", topic.group)
     expect(topic.push("red"), "red:0")
+
+
+@scenario(LITE, gateway=True)
+def the_next_attempt_goes_to_the_new_subscriber(c):
+    """The server knows of the failure, and the client that has failed never tries again."""
+    for mode in ("exclusive", "shared"):
+        topic = LiteTopic(c, mode)
+        c.cluster.control("group", "update", topic.group, "--max-attempts", 2, "--retry-delays", "1h")
+        old, new = topic.push("red", fail_attempts=1000), topic.push()
+        sent = topic.send("red:0", "red:1")
+        topic.await_failures(1)
+        if mode == "shared":
+            old.unsubscribe("red")
+        new.subscribe("red")
+        c.cluster.control("group", "deliver-now", topic.group, "--waiting")
+        check([one.attempt for one in expect(new, *sent)] == [2, 1], "the failure was not counted once")
+        expect(old, "red:0")
+
+
+@scenario({"java", "go", "node"})
+def failing_channels_do_not_fill_the_client(c):
+    """More of them than its cache has room for. A healthy one goes on, and `group why` names the failures."""
+    topic, failing = LiteTopic(c), [f"gone-{number}" for number in range(1100)]
+    c.cluster.control("group", "update", topic.group, "--retry-delays", "1h")
+    consumer = topic.push("healthy", *failing, fail_tag="bad")
+    topic.send(*(f"{channel}:0" for channel in failing), tag="bad")
+    topic.await_failures(len(failing))
+    topic.send("healthy:0")
+    check(consumer.wait(lambda seen: "healthy:0" in bodies_of(seen), SECONDS)[1], "the healthy channel waits")
+
+    def causes():
+        return {one["code"] for one in c.cluster.control("group", "why", topic.group)["figures"]["causes"]}
+
+    wait_until(lambda: causes() & {"retries", "blocked"}, "`group why` does not name the failures")
 
 
 @scenario({"java", "go", "node"}, gateway=True)

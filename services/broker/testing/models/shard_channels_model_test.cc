@@ -1,5 +1,6 @@
 // Push and simple consumers subscribe, unsubscribe, rewind, fail and pause, in shared and exclusive groups. Their
-// listeners go on working through crashes, resets, stalled disks, lost indexes and the cleaning of the log.
+// listeners go on working through crashes, resets, stalled disks, lost indexes and the cleaning of the log, and they
+// keep running through restores.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -56,6 +57,7 @@ class ChannelsRun {
   };
 
   uint64_t Below(uint64_t bound) { return world_.random.Next() % bound; }
+  std::string AnyChannel() { return {static_cast<char>('a' + Below(5))}; }
   template <class... Words>
   void Tell(const Words&... words) {
     story_.push_back(absl::StrCat(words...));
@@ -70,7 +72,7 @@ class ChannelsRun {
   static int NumberOf(const Delivered& message) { return std::stoi(ShardWorld::Body(message).substr(2)); }
 
   void Step() {
-    const std::string client = world_.alive[Below(3)], name(1, static_cast<char>('a' + Below(5)));
+    const std::string client = world_.alive[Below(3)], name = AnyChannel();
     const uint64_t dice = Below(100);
     if (dice < 15) return Send(name);
     if (dice < 23) return Subscribe(client, name, Below(5) == 0);
@@ -78,7 +80,8 @@ class ChannelsRun {
     if (dice < 55) return void(Receive(client));
     if (dice < 84) return Work(Below(6) == 0);
     if (dice < 92) return world_.Pass(absl::Milliseconds(Below(3) == 0 ? 1500 : 60));
-    if (dice < 95) return Restart();
+    if (dice < 94) return Restart();
+    if (dice < 95) return Below(2) == 0 ? Restart() : Restore();
     if (dice < 96) return Reset();
     if (dice < 97) return world_.StallDisk(absl::Milliseconds(300));
     if (dice < 98) return world_.FillLog();
@@ -138,10 +141,15 @@ class ChannelsRun {
     const auto listener = listeners_.begin() + static_cast<std::ptrdiff_t>(Below(listeners_.size()));
     const Delivered message = listener->messages.front();
     Channel& channel = channels_[listener->channel];
-    if (listener->era != era_) Rewound(listener->channel);  // A late listener opens the later messages again.
+    // A late listener opens the later messages again, unless it has left the channel and fails.
+    if (listener->era != era_ && (!fails || channel.subscribers.contains(listener->client))) Rewound(listener->channel);
     if (fails) {
       Tell(listener->client, " fails ", ShardWorld::Body(message));
-      world_.Postpone(listener->client, message, absl::Seconds(1), /*pauses=*/Below(2) == 0).IgnoreError();
+      if (listener->client != "x" && Below(2) == 0) {
+        world_.ReportFailure(listener->client, message).IgnoreError();
+      } else {
+        world_.Postpone(listener->client, message, absl::Seconds(1), /*pauses=*/Below(2) == 0).IgnoreError();
+      }
       listener->messages.clear();
     } else {
       const absl::Status answer = world_.Finish(message, listener->client);
@@ -162,6 +170,30 @@ class ChannelsRun {
     world_.Begin();
     ++era_;
     for (auto& [name, channel] : channels_) channel.settled = is_clean ? channel.settled : 0;
+  }
+
+  // Only changes of subscriptions are lost. Each client then lists what it has, and some ask for messages first.
+  void Restore() {
+    while (!listeners_.empty()) Work(/*fails=*/false);
+    Tell("backup");
+    world_.Pass(absl::Seconds(1));
+    Expect(world_.BackUp());
+    for (int change = 0; change < 4; ++change) {
+      const std::string client = world_.alive[Below(3)], name = AnyChannel();
+      Below(2) == 0 ? Subscribe(client, name, /*rewinds=*/false) : Unsubscribe(client, name);
+    }
+    Tell("restore");
+    Expect(world_.Restore());
+    for (auto& [name, channel] : channels_) channel.settled = 0;
+    const uint64_t first = Below(3);
+    for (uint64_t turn = first; turn < first + 3; ++turn) {
+      Receive(world_.alive[Below(3)]);
+      ChannelWorld::Names own;
+      for (const auto& [name, channel] : channels_) {
+        if (channel.subscribers.contains(world_.alive[turn % 3])) own.push_back(name);
+      }
+      Expect(world_.Sync(world_.alive[turn % 3], ChannelWorld::Action::kReplace, own));
+    }
   }
 
   void Reset() {

@@ -112,8 +112,8 @@ export const findings: Record<string, [string, string]> = {
     "请在 Broker 日志中查找 `message_unreadable` 和 `index_entry_unreadable`，并检查磁盘。",
   ],
   subscriber_vanished: [
-    "{topic} 的一些通道中有消息在等待，而它们的订阅者未经告别就消失了。",
-    "请启动订阅这些通道的消费者；`fulmarctl channel list '{topic}' --group '{group}' --behind` 会列出它们。如果不再需要，请用 `fulmarctl subscription update '{group}' '{topic}' --from-members` 结束这些订阅。",
+    "{topic} 的一些通道中有消息在等待，而它们的订阅者未经告别就消失了，或者在恢复数据或撤销删除之后还没有重新列出自己的通道。",
+    "请启动订阅这些通道的消费者；`fulmarctl channel list '{topic}' --group '{group}' --behind` 会列出它们。运行中的客户端每 30 秒列出一次自己的通道，但 C# 客户端必须重启。如果不再需要，请用 `fulmarctl subscription update '{group}' '{topic}' --from-members` 结束这些订阅。",
   ],
   no_channels: [
     "没有成员订阅轻量主题 {topic} 的任何通道，因此该消费组收不到其中的消息。这些消息计为未读，不计入积压。",
