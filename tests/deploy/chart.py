@@ -494,6 +494,19 @@ def servers_and_their_backup_jobs_have_one_selinux_level(_):
 
 
 @test
+def the_values_for_production_have_what_the_checklist_demands(_):
+    (block,) = re.findall(r"```yaml\n(mode: cluster\n.*?)```", (ROOT / "docs/deploy.md").read_text(), re.DOTALL)
+    with tempfile.NamedTemporaryFile("w") as file:
+        print(block, file=file, flush=True)
+        objects = render("--values", file.name, "--api-versions", "monitoring.coreos.com/v1")
+    kinds = [one["kind"] for one in objects.values()]
+    assert kinds.count("CronJob") == 2 and {"ServiceMonitor", "PrometheusRule"} <= set(kinds), kinds
+    assert [one["spec"]["replicas"] for one in objects.values() if one["kind"] == "StatefulSet"] == [3, 3]
+    settings = json.dumps([one["data"] for one in objects.values() if one["kind"] == "ConfigMap"])
+    assert all(word in settings for word in ("64GiB", "only", "acl")), settings
+
+
+@test
 def the_values_for_openshift_leave_user_group_and_level_to_the_project(_):
     (block,) = re.findall(r"^podSecurityContext: .*$", (ROOT / "docs/deploy.md").read_text(), re.MULTILINE)
     with tempfile.NamedTemporaryFile("w") as file:

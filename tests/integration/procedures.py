@@ -47,7 +47,7 @@ class Procedure:
         keys = {"listen": machine.address, "data": machine.server.data}
         keys["peers"] = f"[{', '.join(f'{one.number}@{one.address}' for one in self.cluster.all)}]"
         lines = [f"server.{key}: {value}" for key, value in keys.items()]
-        lines += [flag.removeprefix("--").replace("=", ": ") for flag in SMALL_SEGMENTS]
+        lines += [flag.removeprefix("--").replace("=", ": ") for flag in (*SMALL_SEGMENTS, *self.cluster.flags)]
         return self.cluster.context.write(f"fulmar-{machine.number}.yaml", "\n".join(lines))
 
     def attempt(self, number, machine):
@@ -55,7 +55,7 @@ class Procedure:
         words = self.words | {"/etc/fulmar/fulmar.yaml": self.config_of(machine)}
         program, *arguments = (words.get(word, word) for word in self.command(number))
         return subprocess.run(
-            [self.cluster.context.bin / program, *arguments],
+            [self.cluster.context.bin / program if program.startswith("fulmar") else program, *arguments],
             env={**os.environ, **NO_SECOND_PORT, **({"FULMAR_ENDPOINT": machine.address} if "ctl" in program else {})},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

@@ -26,6 +26,7 @@
 #include "tools/fulmarctl/readers.h"
 #include "tools/fulmarctl/insight_commands.h"
 #include "tools/fulmarctl/messaging.h"
+#include "tools/fulmarctl/production_checks.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -33,13 +34,8 @@ namespace {
 using grpc::health::v1::HealthCheckResponse;
 using nlohmann::ordered_json;
 
-enum class Verdict { kGood, kDoubtful, kBad };
-
-struct Finding {
-  Verdict verdict;
-  std::string what;
-  std::string advice = {};  // what to do about it
-};
+using doctor::Finding;
+using doctor::Verdict;
 
 class Findings {
  public:
@@ -53,7 +49,7 @@ class Findings {
     }
     all_.push_back(std::move(finding));
   }
-  absl::Status End() const {
+  absl::Status End(std::string_view who = "a client") const {
     const auto bad = std::count_if(all_.begin(), all_.end(), [](const Finding& finding) { return finding.verdict == Verdict::kBad; });
     if (json_) {
       ordered_json out = {{"healthy", bad == 0}, {"findings", ordered_json::array()}};
@@ -63,7 +59,7 @@ class Findings {
       }
       std::cout << out.dump() << "\n";
     }
-    return bad == 0 ? absl::OkStatus() : absl::UnknownError(absl::StrCat("a client would have ", bad, bad == 1 ? " problem" : " problems"));
+    return bad == 0 ? absl::OkStatus() : absl::UnknownError(absl::StrCat(who, " would have ", bad, bad == 1 ? " problem" : " problems"));
   }
 
  private:
@@ -262,10 +258,29 @@ void LookAsOperator(Session& session, const std::string& topic, Findings& findin
                 "to see exactly what a client meets, use that client's access key"});
 }
 
-absl::Status Examine(SessionOptions options, std::string topic, bool json) {
-  // Servers do not count the refusals of such a client, so the examination does not change the cluster's health.
+// Servers do not count the refusals of such a client, so the examination does not change the cluster's health.
+SessionOptions AsDoctor(SessionOptions options) {
   options.client_id = absl::StrCat(v2edge::kDoctorIdPrefix, absl::Hex(absl::ToUnixMicros(absl::Now())));
-  Session session(std::move(options));
+  return options;
+}
+
+absl::Status ExamineForProduction(const SessionOptions& options, bool json) {
+  Session session(AsDoctor(options));
+  Findings findings(json);
+  if (Reached(session, options.endpoint, "the endpoint", findings)) {
+    SessionOptions plain = session.options();
+    plain.tls = plain.skip_verify = false;
+    Session without_tls(std::move(plain));
+    HealthCheckResponse response;
+    const bool takes_plaintext = Health(without_tls, options.endpoint, response).ok();
+    for (Finding& finding : doctor::CheckForProduction(session, takes_plaintext)) findings.Add(std::move(finding));
+    LookAtCluster(session, findings);
+  }
+  return findings.End("in production, the cluster");
+}
+
+absl::Status Examine(const SessionOptions& options, std::string topic, bool json) {
+  Session session(AsDoctor(options));
   Findings findings(json);
   if (!Reached(session, session.options().endpoint, "the endpoint", findings)) return findings.End();
   LookAtCluster(session, findings);
@@ -307,9 +322,13 @@ absl::Status Examine(SessionOptions options, std::string topic, bool json) {
 void AddDoctorCommand(CLI::App& app, Invocation& invocation) {
   auto topic = std::make_shared<std::string>();
   CLI::App* doctor = app.add_subcommand("doctor", "Find out why a client cannot connect: like a client, connect to the endpoint, ask for a route, and connect to each broker. Also list topics that nobody reads");
-  doctor->add_option("TOPIC", *topic, "The topic to ask for; without it, any topic");
-  doctor->callback([&invocation, topic] {
-    invocation.run = [&invocation, topic](Session& session) { return Examine(session.options(), *topic, invocation.json); };
+  CLI::Option* const named = doctor->add_option("TOPIC", *topic, "The topic to ask for; without it, any topic");
+  auto production = std::make_shared<bool>();
+  doctor->add_flag("--production", *production, "Instead, check replicas, TLS, users, size limits and backups, as in docs/production.md")->excludes(named);
+  doctor->callback([&invocation, topic, production] {
+    invocation.run = [&invocation, topic, production](Session& session) {
+      return *production ? ExamineForProduction(session.options(), invocation.json) : Examine(session.options(), *topic, invocation.json);
+    };
   });
 }
 
