@@ -327,7 +327,7 @@ class Client {
   std::atomic<bool> released_ = false;
   Texts lost_;
   Credentials credentials_;
-  std::atomic<Duration> work_{Duration(0)};
+  std::atomic<Duration> work_{std::chrono::milliseconds(start_.value("work_ms", 0))};
   std::map<std::string, SendReceipt> halves_;
   std::deque<ReceivedMessage> received_;
   std::optional<Producer> producer_;

@@ -56,6 +56,7 @@ def pytest_addoption(parser):
     add("--previous-commit", help="the same, built from this commit by tools/build-released")
     add("--parallel", type=int, help=f"scenarios at once; default: {PARALLEL}, with replicas {PARALLEL_WITH_REPLICAS}")
     add("--years", type=int, default=1, help="in the mode year: so many, with the seeds from --seed on")
+    add("--team", action="append", help="in the mode year: only the team with this name, whatever the seed draws (may be repeated)")
     add("--install-only", action="store_true", help="install the clients and stop")
 
 
@@ -177,7 +178,7 @@ class Run:
         units = {item: self.scenarios[item.name] for item in items if item.name in self.scenarios}
         if not units:
             return
-        self.has_own_world = self.mode.startswith("replicas") and faults.own_world()
+        self.has_own_world = (self.mode.startswith("replicas") or (self.mode == YEAR and self.options.long)) and faults.own_world()
         try:
             if not all(s.own_server or self.why_not(lang, s) for lang, s in units.values()):
                 self.shared = self.cluster("server")
@@ -219,12 +220,12 @@ class Years(Run):
     def unit(self, seed, s):
         if reason := self.why_not(seed, s):
             raise Skip(reason)
-        return s.run(int(seed), self.options, self.teams, self.pool, self.logs / seed, self.clusters)
+        return s.run(int(seed), self.options, self.teams, self.pool, self.logs / seed, self.clusters, self.has_own_world)
 
     def case(self, seed, s):
         options = self.options
         again = command_line("tests/interop/run", "--bin", options.bin, "--mode", self.mode, *(["--lang", options.lang] if options.lang else []),
-                             *(["--long"] if options.long else []), FULMAR_SEED=seed)
+                             *(["--long"] if options.long else []), *(f"--team={name}" for name in options.team or ()), FULMAR_SEED=seed)
         return dataclasses.replace(super().case(seed, s), again=again, log=self.logs / seed)
 
 

@@ -27,6 +27,10 @@ class Process(launcher.Process):
         self.role, self.command, self.health_port, self.data = role, command, health_port, data
         self.gid = None  # in a world of its own: what tells its packets apart; its disk is small then, too
         self.wanted = False  # nobody has ended it
+        self.number = None  # of a peer: its id
+
+    def options(self):
+        return self.command[2:]
 
     def has_own_world(self):
         self.gid = self.health_port
@@ -75,7 +79,7 @@ class Process(launcher.Process):
 
 
 class Cluster:
-    """A standalone server, or the three services, some of them as replicas; `endpoint` is what clients are configured with.
+    """A standalone server, three peers, or the three services, some of them as replicas; `endpoint` is what clients are configured with.
 
     With `python`, an interpreter that has gRPC, a relay stands where the messages pass."""
 
@@ -85,9 +89,9 @@ class Cluster:
         self.broker_config = BROKER_CONFIG | (broker_settings or {})
         self.binaries, self.directory, self.python, self.relay, self.has_own_world = binaries, directory, python, None, has_own_world
         directory.mkdir(parents=True)
-        self.knows_users = mode != "standalone"
+        self.knows_users = mode not in ("standalone", "peers")
         self.is_direct = mode in ("split", "replicas-direct")
-        self.processes = standalone(self) if mode == "standalone" else split(self, mode)
+        self.processes = standalone(self) if mode == "standalone" else peers(self) if mode == "peers" else split(self, mode)
         for process in self.processes:
             if previous:
                 process.use(previous)
@@ -137,6 +141,19 @@ class Cluster:
             process.has_own_world()
         self.processes.append(process)
         self.start([process])
+
+    def peer(self, number, ports):
+        """`ports`: those of all peers that it knows, by their ids."""
+        config = write_config(self.directory / "fulmar.yaml", standalone_config(self))
+        listed = ",".join(f"{one}@{self.address(port)}" for one, port in ports.items())
+        arguments = ["--listen", self.address(ports[number]), "--metrics", self.address(free_port()), "--peers", listed, "--config", config]
+        process = self.fulmar("standalone", arguments, ports[number], f"peer-{number}")
+        process.number = number
+        return process
+
+    def offline(self, *arguments):
+        """Runs a command of `fulmar` that needs no server."""
+        return subprocess.run([self.binaries / "fulmar", *map(str, arguments)], capture_output=True, text=True, timeout=120, check=False)
 
     def listen_for_http(self):
         """From their next start on, the standalone server or the registries have a port for messages over HTTP. Returns them by these addresses."""
@@ -239,12 +256,24 @@ BROKER_CONFIG = {"receive": {"min_invisible_duration": MIN_INVISIBLE, "auto_rene
 OFFSET_CONFIG = {"log": {"segment_bytes": "4MiB"}}
 
 
+def standalone_config(cluster):
+    return {"server": {"classic_listen": "none"}, "broker": cluster.broker_config, "offset": OFFSET_CONFIG}
+
+
+def peers(cluster):
+    """Clients know the first two, so that the third can be replaced."""
+    ports = {number: free_port() for number in (1, 2, 3)}
+    cluster.endpoints = [cluster.address(ports[1]), cluster.address(ports[2])]
+    cluster.endpoint = cluster.endpoints[0]
+    return [cluster.peer(number, ports) for number in ports]
+
+
 def standalone(cluster):
     port, metrics = free_port(), free_port()
     listen = cluster.address(port)
     cluster.endpoint = cluster.passing(listen)
     cluster.endpoints = [cluster.endpoint]
-    config = write_config(cluster.directory / "fulmar.yaml", {"server": {"classic_listen": "none"}, "broker": cluster.broker_config, "offset": OFFSET_CONFIG})
+    config = write_config(cluster.directory / "fulmar.yaml", standalone_config(cluster))
     return [cluster.fulmar("standalone", ["--listen", listen, "--metrics", cluster.address(metrics), "--config", config], port)]
 
 

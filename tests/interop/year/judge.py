@@ -10,9 +10,10 @@ import itertools
 # The parts of a balance, and those of them that no step of the year may cause.
 LOSSES = ("expired", "dropped", "removed", "compacted", "unexplained")
 PARTS = ("acknowledged", "waiting", "filtered", "skipped", "dead", "handedBack", *LOSSES)
-# What `group why` says when it knows no better. The year's listeners never hang, and are never slow.
+# What `group why` says when it knows no better. The year's listeners never hang, and even slow ones move.
 NO_CAUSES = {"stalled", "too_slow", "behind", "falling_behind", "catching_up", "measuring"}
 STALL_SECONDS = 45  # clients ask for routes and send heartbeats every 30 s
+HIDDEN_SECONDS = 15  # a classic consumer's failure is in no lag while it waits for its retry
 LONGEST_SECONDS = 300  # twice the two minutes for which a filter can hold a group up, and a stall
 
 
@@ -31,9 +32,25 @@ class Judge:
     wanted: dict[tuple[str, str], int] = dataclasses.field(default_factory=dict)  # topic and tag -> the first number
     first_allowed: int = 0  # earlier messages belong to a deleted topic, or lie before the group's start
     offered: dict[str, int] = dataclasses.field(default_factory=dict)  # by topic, as last seen
+    counted_from: int = 0  # the balances may lack earlier messages
+    excused: set[int] = dataclasses.field(default_factory=set)  # a command has said that it costs these
+    cancelled: set[int] = dataclasses.field(default_factory=set)  # these were recalled or rolled back
 
     def owed(self):
-        return [one for one in list(self.sent) if one.number >= self.wanted.get((one.topic, one.tag), one.number + 1)]
+        wanted = (one for one in list(self.sent) if one.number >= self.wanted.get((one.topic, one.tag), one.number + 1))
+        return [one for one in wanted if one.number not in self.excused]
+
+    def unannounced(self, topic, before, announced):
+        """A command has said that it skips so many messages of the topic, all with lower numbers than `before`."""
+        processed = set(self.processed)
+        missing = [one.number for one in self.owed() if one.topic == topic and one.number < before]
+        missing = [number for number in missing if number not in processed]
+        return [f"the command has announced {announced}, but {some(missing)} are missing"] * (len(missing) > announced)
+
+    def recount(self, number):
+        """The balances have gone back, or have missed some messages before this one."""
+        self.offered.clear()
+        self.counted_from = number
 
     def message_groups(self):
         """The numbers that are owed in each."""
@@ -48,6 +65,8 @@ class Judge:
         complaints = []
         if strangers := sorted({number for number in self.processed if number < self.first_allowed}):
             complaints.append(f"messages from before the names were used again have come: {some(strangers)}")
+        if cancelled := sorted(self.cancelled.intersection(self.processed)):
+            complaints.append(f"messages that were recalled or rolled back have come: {some(cancelled)}")
         first = {number: place for place, number in reversed(list(enumerate(self.processed)))}
         for name, numbers in self.message_groups().items():
             for earlier, later in itertools.pairwise(numbers):
@@ -93,7 +112,8 @@ class Judge:
         """What is wrong with these balances once nothing is sent, and everything is processed."""
         complaints = [f"messages still wait: {balance}" for balance in balances if balance["waiting"]]
         ended = {one["topic"]: one["acknowledged"] + one["dead"] + one["handedBack"] for one in balances}
-        for topic, count in collections.Counter(one.topic for one in self.owed()).items():
+        counted = (one.topic for one in self.owed() if one.number >= self.counted_from)
+        for topic, count in collections.Counter(counted).items():
             if ended.get(topic, 0) < count:
                 complaints.append(
                     f"listeners have processed {count} messages of {topic}, but the balance is {balances}"
@@ -105,14 +125,19 @@ class Stall:
     """Judges one wait for the group, which began at the time `now`."""
 
     def __init__(self, now):
-        self.began = self.explained = now
+        self.began = self.explained = self.shown = now
         self.left = None
 
-    def verdict(self, now, causes, left=None):
+    def verdict(self, now, causes, left=None, is_hidden=False):
         """Why the wait has been too long, if it has. `causes` are the codes that `group why` gives now.
 
         `left` is what the team still waits for. A group for which that has changed does not stand still.
+        `is_hidden`: it waits for messages, although the lag is 0.
         """
+        if not is_hidden or self.left != left:
+            self.shown = now
+        if now - self.shown > HIDDEN_SECONDS:
+            return f"the lag has been 0 for {HIDDEN_SECONDS} s"
         if set(causes) - NO_CAUSES or self.left not in (None, left):
             self.explained = now
         self.left = left

@@ -2,7 +2,7 @@
 
 import unittest
 
-from judge import LONGEST_SECONDS, PARTS, STALL_SECONDS, Judge, Sent, Stall
+from judge import HIDDEN_SECONDS, LONGEST_SECONDS, PARTS, STALL_SECONDS, Judge, Sent, Stall
 
 
 def judge_of(processed, message_group="k", **more):
@@ -50,6 +50,14 @@ class DeliveriesTest(unittest.TestCase):
         judge = judge_of([2, 3, 1], wanted={("t", "a"): 2}, first_allowed=2)
         self.assertIn("used again have come: 1", complaints(judge))
 
+    def test_a_message_that_was_taken_back_is_found(self):
+        self.assertIn("rolled back have come: 7", complaints(judge_of([0, 1, 7, 2, 3], cancelled={7, 8})))
+
+    def test_a_command_may_cost_only_what_it_has_announced(self):
+        self.assertEqual(judge_of([0, 3]).unannounced("t", 4, 2), [])
+        self.assertIn("announced 1, but 1, 2 are missing", judge_of([0, 3]).unannounced("t", 4, 1)[0])
+        self.assertIn("are missing: 2", complaints(judge_of([0, 3], excused={1})))
+
 
 class BalanceTest(unittest.TestCase):
     def test_a_balance_that_agrees_is_accepted(self):
@@ -92,6 +100,11 @@ class StallTest(unittest.TestCase):
         self.assertIsNone(stall.verdict(10, [], ["41 wait"]))
         self.assertIsNone(stall.verdict(50, [], ["8 wait"]))
         self.assertIn("no cause", stall.verdict(51 + STALL_SECONDS, [], ["8 wait"]))
+
+    def test_no_cause_excuses_a_lag_of_0_while_messages_are_missing(self):
+        stall = Stall(0)
+        self.assertIsNone(stall.verdict(10, ["retries"], ["8 wait"], is_hidden=True))
+        self.assertIn("has been 0", stall.verdict(11 + HIDDEN_SECONDS, ["retries"], ["8 wait"], is_hidden=True))
 
     def test_no_cause_excuses_a_wait_for_ever(self):
         self.assertIn("nothing has helped", Stall(0).verdict(LONGEST_SECONDS + 1, ["waits_for_member"]))

@@ -1,45 +1,54 @@
-"""One year: the seed draws a cluster, and deals the steps to the teams, which take them side by side."""
+"""One year: the seed draws a cluster, and deals steps to the teams, which take them side by side. Emergencies follow."""
 
 import concurrent.futures
 import random
+import subprocess
 import threading
+import time
 
 import server
-from context import Failure
+from context import Failure, check
 
-from . import channel_team, steps, worker_team
+from . import channel_team, classic_teams, emergencies, held_team, remedies, simple_team, steps, worker_team
 from .shared_site import BROKER_SETTINGS, Site
 from .team import Interrupted, Team
 
 LANGUAGES = ["java", "go", "cpp", "java-classic", "go-classic"]
 MODES = ["standalone", "standalone", "gateway", "gateway", "gateway", "split", "split", "replicas"]
+PEERS = 0.3  # the share of the years that have three peers instead
 PREVIOUS_FORMAT = 2
 BEGINNING = threading.Lock()  # years begin one at a time, or a new JVM would not get enough processor time
 
 
-def deal(chance, long, is_final):
-    """The steps of each language. A short year has every quick step once."""
+def deal(chance, long, is_final, cures):
+    """The steps of each language. A short year has every quick step once, and one remedy."""
     deck = 2 * steps.QUICK + steps.SLOW if long else list(steps.QUICK)
     deck += [] if is_final else [steps.finalize]
+    deck += chance.sample(cures, len(cures) if long else min(1, len(cures)))
     chance.shuffle(deck)
-    return {language: deck[place :: len(LANGUAGES)] for place, language in enumerate(LANGUAGES)}
+    return {language: [steps.begin, *deck[place :: len(LANGUAGES)]] for place, language in enumerate(LANGUAGES)}
 
 
-def draw_channel_team(site, languages, seed):
-    """None if its language takes no part, or if the programs are too old."""
+def draw_guests(site, languages, seed, takes_all, is_final):
+    """The teams with other kinds of clients, as far as their language takes part and the programs are new enough.
+
+    A short year has the channels, one team of workers, and one of the rest.
+    """
+
+    def some(teams, what):
+        return teams if takes_all or not teams else [random.Random(f"{seed}/{what}").choice(teams)]
+
+    guests = []
     language = random.Random(f"{seed}/language of channels").choice(channel_team.LANGUAGES)
-    if language not in languages or "channel" not in site.run("--help").stdout:
-        return None
-    return channel_team.ChannelTeam(site, language, seed)
-
-
-def draw_worker_teams(site, languages, seed, long):
-    """They take part whenever our own C++ client does, unless the programs are too old. A short year has one of them."""
-    if "cpp" not in languages or "--exec" not in site.run("receive", "--help").stdout:
-        return []
-    site.http_addresses = list(site.cluster.listen_for_http())
-    kinds = worker_team.KINDS if long else [random.Random(f"{seed}/kind of workers").choice(worker_team.KINDS)]
-    return [worker_team.WorkerTeam(site, kind, seed) for kind in kinds]
+    if is_final and language in languages and "channel" in site.run("--help").stdout:
+        guests.append(channel_team.ChannelTeam(site, language, seed))
+    if "cpp" in languages and "--exec" in site.run("receive", "--help").stdout:
+        site.http_addresses = list(site.cluster.listen_for_http())
+        guests += [worker_team.WorkerTeam(site, kind, seed) for kind in some(worker_team.KINDS, "kind of workers")]
+    others = [*classic_teams.KINDS, held_team.HeldTeam, simple_team.SimpleTeam] * (
+        {"java", "java-classic"} <= set(languages)
+    )
+    return guests + [kind(site, seed) for kind in some(others, "guest")]
 
 
 def work(team, its_steps):
@@ -57,7 +66,7 @@ def work(team, its_steps):
             team.note(f"FAILED: {error}")
             team.keep_evidence()
             kind = "ordered" if team.is_ordered else "concurrent"
-            raise Failure(f"{team.name}, {kind}, in or after {team.step}: {error}") from error
+            raise Failure(f"{team.name}, {kind}, in or after {team.step}: {str(error) or repr(error)}") from error
 
 
 def side_by_side(mode, teams, steps_of):
@@ -68,35 +77,68 @@ def side_by_side(mode, teams, steps_of):
         raise Failure(f"{mode}: {' | '.join(failures)}")
 
 
-def live(seed, options, languages, pool, folder, clusters):
+def live_through(mode, operator, emergency):
+    """Afterwards, every team must get what it is owed, and new messages too."""
+    operator.site.note("operator", emergency.__name__.upper())
+    for team in operator.teams:
+        team.step = emergency.__name__
+    try:
+        emergency(operator)
+    except Exception as error:
+        raise Failure(f"{mode}: the operator, in {emergency.__name__}: {error}") from error
+    operator.site.back_since = time.monotonic()
+
+    def go_on(team):
+        sent = len(team.traffic.sent)
+        team.wait(lambda: team.traffic.burst(8) or ["no send succeeds"] * (len(team.traffic.sent) == sent))
+        team.catch_up()
+
+    go_on.__name__ = f"the time after {emergency.__name__}"
+    side_by_side(mode, operator.teams, lambda _: [go_on])
+
+
+def draw_mode(chance, seed, programs):
+    mode = chance.choice(MODES)
+    knows_peers = (
+        "--peers"
+        in subprocess.run([programs / "fulmar", "--help-all"], capture_output=True, text=True, check=False).stdout
+    )
+    return "peers" if knows_peers and random.Random(f"{seed}/peers").random() < PEERS else mode
+
+
+def live(seed, options, languages, pool, folder, clusters, has_own_world):
     """Returns a summary, or raises Failure. Its cluster is added to `clusters`, so that a signal can end it."""
     chance = random.Random(seed)
-    mode, is_final = chance.choice(MODES), not options.long or chance.random() < 0.8
-    dealt = deal(chance, options.long, is_final)
+    mode, is_final = draw_mode(chance, seed, options.bin), not options.long or chance.random() < 0.8
     cluster = server.Cluster(mode, options.bin, folder, broker_settings=BROKER_SETTINGS)
     for process in cluster.processes:
         if not is_final and process.role in ("standalone", "offset"):
             process.command.append(f"--offset.first_format_version={PREVIOUS_FORMAT}")
     clusters.append(cluster)
     # Go's gRPC consumer needs almost half a minute to stop, so most supervisors do not wait for it.
-    site = Site(cluster, pool, grace_seconds=60 if options.long and chance.random() < 0.25 else 2)
-    teams = [Team(site, language, seed) for language in languages]
-    if lite := is_final and draw_channel_team(site, languages, seed):
-        teams.append(lite)
-        dealt[lite.name] = lite.draw_steps(options.long)
-    for workers in draw_worker_teams(site, languages, seed, options.long):
-        teams.append(workers)
-        dealt[workers.name] = workers.draw_steps(options.long)
+    is_patient = options.long and random.Random(f"{seed}/supervisor").random() < 0.25
+    site = Site(cluster, pool, grace_seconds=60 if is_patient else 2)
+    can_undelete = is_final and "undelete" in site.run("topic", "--help").stdout
+    dealt = deal(chance, options.long, is_final, remedies.STEPS * can_undelete)
+    guests = draw_guests(site, languages, seed, options.long or options.team, is_final)
+    dealt |= {team.name: team.draw_steps(options.long) for team in guests}
+    teams = [Team(site, language, seed) for language in languages] + guests
+    teams = [team for team in teams if team.name in (options.team or [team.name])]
+    check(teams, f"the seed has drawn no team called {options.team}")
+    operator = emergencies.Operator(site, teams, random.Random(f"{seed}/operator"))
     try:
         with BEGINNING:
             cluster.start()
             site.await_servers()
-            side_by_side(mode, teams, lambda team: [channel_team.begin if team is lite else steps.begin])
-        side_by_side(mode, teams, lambda team: [*dealt[team.name], steps.end])
+            side_by_side(mode, teams, lambda team: dealt[team.name][:1])
+        side_by_side(mode, teams, lambda team: [*dealt[team.name][1:], steps.catch_up])
+        for emergency in emergencies.draw(mode, options.long, has_own_world, operator.random):
+            live_through(mode, operator, emergency)
+        side_by_side(mode, teams, lambda _: [steps.end])
     finally:
         for team in teams:
             team.traffic.stop()
         site.close()
         cluster.close()
-    count = sum(len(dealt[team.name]) for team in teams)
-    return f"{mode}{' with channels' if lite else ''}, {count} steps, {sum(len(team.traffic.sent) for team in teams)} messages"
+    count, sent = sum(len(dealt[team.name]) for team in teams), sum(len(team.traffic.sent) for team in teams)
+    return f"{mode} with {', '.join(team.name for team in teams)}; {count} steps, {sent} messages"

@@ -1,12 +1,13 @@
 """What a team does in a year. Each step begins and ends with running members and traffic."""
 
 import concurrent.futures
+import datetime
 import time
 
 from context import check
 
 from .judge import Judge
-from .team import MEMBERS, expression
+from .team import expression
 from .traffic import TAGS
 
 FILTER_SECONDS = 120  # a filter counts for so long after its last member has left
@@ -14,10 +15,9 @@ CANNOT_YET = (2, 4)  # exit codes of fulmarctl 0.2.0, which lacks a command, and
 
 
 def create_topics(team):
-    """The retention removes their messages within seconds, unless a group that subscribes still needs them."""
+    kind = team.topic_type or ("fifo" if team.is_ordered else "normal")
+    limits = [*team.retention, "--dedup-window", "2m"]
     for topic in team.topics:
-        kind = "fifo" if team.is_ordered else "normal"
-        limits = ["--retention-time", "4s", "--keep-unconsumed", "1h", "--dedup-window", "2m"]
         team.command("topic", "create", topic, "--type", kind, "--shards", "shard-0", *limits)
     team.has_moved = False
 
@@ -37,7 +37,7 @@ def found_group(team, declared):
         team.traffic.burst(24)
         if team.random.random() < 0.5:
             look(team)
-    team.scale(MEMBERS)
+    team.scale(team.size)
 
 
 def begin(team):
@@ -45,11 +45,15 @@ def begin(team):
     found_group(team, declared=team.random.random() < 0.5)
 
 
+def catch_up(team):
+    team.catch_up()
+
+
 def end(team):
     """Without traffic, each message group must be at its last message, and the balance must agree."""
     team.traffic.stop()
     team.catch_up()
-    team.wait(lambda: team.outstanding(team.traffic.next_number) or team.judge.unsettled(team.balances()), pause=1)
+    team.wait(lambda: team.outstanding(team.traffic.next_number) or team.unsettled(), pause=1)
 
 
 # Rolling updates.
@@ -121,7 +125,7 @@ def scale_to_zero(team, seconds=0):
     team.pass_time(seconds)
     if seconds or team.random.random() < 0.5:
         look(team)
-    team.scale(MEMBERS)
+    team.scale(team.size)
 
 
 def scale_to_zero_for_long(team):
@@ -152,7 +156,7 @@ def kill_consumer(team):
     in_a_rush(team, lambda: team.site.kill(victim))
     team.members.remove(victim)
     team.note(f"{victim.name} was killed")
-    team.scale(MEMBERS)
+    team.scale(team.size)
 
 
 def crash(team, choose):
@@ -228,12 +232,21 @@ def reset_back(team):
     in_a_rush(team, lambda: team.command("group", "reset-offset", team.group, "--topic", topic, "--to", "earliest"))
 
 
+def reset(team, topic, *where, may_refuse=False):
+    """Returns how many messages the command says that it has skipped."""
+    said = team.command("group", "reset-offset", team.group, "--topic", topic, *where, may_refuse=may_refuse)
+    return said[0].get("skipped", 0) if said else 0
+
+
 def reset_forward(team):
-    topic = team.random.choice(sorted(team.reads))
-    team.give_up(topic)
-    in_a_rush(team, lambda: team.command("group", "reset-offset", team.group, "--topic", topic, "--to", "latest"))
-    team.want(topic, team.reads[topic])
+    topic, skipped = team.random.choice(sorted(team.reads)), []
+    in_a_rush(team, lambda: skipped.append(reset(team, topic, "--to", "latest")))
+    team.pay(topic, *skipped)
     team.traffic.burst(12, topic)
+
+
+def now():
+    return datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds")
 
 
 def finalize(team):
@@ -260,14 +273,19 @@ def fail_once(team):
     try_faulty_version(team, 1, lambda faulty: sum(one.fails for one in faulty.deliveries()) >= 2)
 
 
-def retry_dead_letters(team):
+def with_dead_letters(team, remedy):
+    """Calls `remedy` until nothing is missing."""
     if team.is_ordered:  # a letter that is given back would come after newer messages, as documented
         fail_once(team)
         return
     team.command("group", "update", team.group, "--max-attempts", 1)
     try_faulty_version(team, 1000, lambda _: team.site.run("dlq", "list", team.group).stdout.count("\n") >= 2)
     team.command("group", "update", team.group, "--max-attempts", 17)
-    team.catch_up(meanwhile=lambda: team.command("dlq", "retry", team.group))
+    team.catch_up(meanwhile=remedy)
+
+
+def retry_dead_letters(team):
+    with_dead_letters(team, lambda: team.command("dlq", "retry", team.group))
 
 
 def use_names_again(team):

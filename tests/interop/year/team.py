@@ -1,6 +1,7 @@
 """A team: one service in one language, with a consumer group, two topics, and traffic of its own."""
 
 import concurrent.futures
+import json
 import random
 import time
 
@@ -11,6 +12,8 @@ from .judge import Judge, Stall
 from .traffic import TAGS, Traffic, number_of
 
 MEMBERS = 2
+REFUSED = 4  # an exit code of fulmarctl
+SLOW_MS = 100  # for each message
 WHY_SECONDS = 8  # between two questions why the group is behind
 
 
@@ -23,31 +26,47 @@ def expression(tags):
 
 
 class Team:
-    def __init__(self, site, language, seed, name=None):
+    traffic_kind = Traffic
+    size = MEMBERS
+    topic_type = None  # if its order does not decide that
+    # The retention removes its messages within seconds, unless a group that subscribes still needs them.
+    retention = ("--retention-time", "4s", "--keep-unconsumed", "1h")
+
+    def __init__(self, site, language, seed, name=None, is_ordered=None):
         self.name = name = name or language
         self.site, self.language, self.random = site, language, random.Random(f"{seed}/{name}")
         self.group, self.topics = f"{name}-service", [f"{name}-orders", f"{name}-refunds"]
         self.is_classic = "classic" in language
         # Go's classic ordered listener never releases a queue, so each of its deployments would take minutes.
-        self.is_ordered = self.random.random() < 0.6 and language != "go-classic"
+        drawn = self.random.random() < 0.6 and language != "go-classic"
+        self.is_ordered = drawn if is_ordered is None else is_ordered
+        self.is_slow = random.Random(f"{seed}/{name}/speed").random() < 0.25
         # Classic producers know no message groups.
-        sender = "cpp" if self.is_ordered and self.is_classic else language
-        self.traffic = Traffic(site, sender, self.topics, self.is_ordered, random.Random(f"{seed}/{language}/traffic"))
+        sender = "cpp" if self.is_ordered and self.is_classic and self.traffic_kind is Traffic else language
+        chance = random.Random(f"{seed}/{name}/traffic")
+        self.traffic = self.traffic_kind(site, sender, self.topics, self.is_ordered, chance)
         self.judge = Judge(self.traffic.sent)
         self.reads = {self.topics[0]: set(self.random.sample(TAGS, self.random.randint(2, 3)))}  # topic -> tags
         self.declares_tags = random.Random(f"{seed}/{language}/filters").random() < 0.5  # when it has dropped one
         self.members = []  # those that run
         self.listeners = []  # all that the present group has had
+        self.since_ms = 0  # what its listeners have processed before then is owed again
         self.step = ""  # the name of the last one that it has begun
         self.has_moved = False  # its topics have taken the second shard
 
     def note(self, text):
         self.site.note(self.name, text)
 
-    def command(self, *arguments):
-        self.note(f"fulmarctl {' '.join(map(str, arguments))}")
+    def command(self, *arguments, may_refuse=False):
+        """Returns the objects that it prints, or None if it has refused and has named the flag that forces it."""
+        said = f"fulmarctl {' '.join(map(str, arguments))}"
+        self.note(said)
         done = self.site.run(*arguments)
-        check(done.returncode == 0, f"fulmarctl {' '.join(map(str, arguments))}: exit {done.returncode}: {done.stderr}")
+        if may_refuse and done.returncode == REFUSED and "--force" in done.stderr:
+            self.note(done.stderr.strip())
+            return None
+        check(done.returncode == 0, f"{said}: exit {done.returncode}: {done.stderr}")
+        return [json.loads(line) for line in done.stdout.splitlines() if line.startswith(("{", "["))]
 
     # Deployments.
 
@@ -56,8 +75,14 @@ class Team:
         subscriptions = {topic: expression(tags) for topic, tags in self.reads.items()}
         if self.is_classic:
             options |= {"default_start": True, "ordered": self.is_ordered}
-        member = self.site.start(PushConsumer, self.language, self.group, subscriptions, **options)
-        self.note(f"{member.name} has started with {subscriptions} {options}")
+        return self.start_listener(subscriptions, **options)
+
+    def start_listener(self, subscriptions, **options):
+        options |= {"work_ms": SLOW_MS} if self.is_slow else {}
+        return self.join(self.site.start(PushConsumer, self.language, self.group, subscriptions, **options), options)
+
+    def join(self, member, options=""):
+        self.note(f"{member.name} has started with {self.reads} {options}")
         self.members.append(member)
         self.listeners.append(member)
         return member
@@ -88,6 +113,23 @@ class Team:
             self.traffic.burst(8)
             self.stop_member(old)
 
+    # Restores, as docs/restore.md says.
+
+    def during_lost_time(self):
+        """What it does between a backup and its restore."""
+        self.traffic.burst(8)
+
+    def before_restore(self):
+        if self.is_classic:
+            self.scale(0)
+
+    def after_restore(self, first_lost):
+        lost = range(first_lost, self.traffic.take_number())
+        self.judge.excused.update(lost)
+        self.judge.cancelled.difference_update(lost)
+        self.judge.recount(lost.stop)
+        self.scale(self.size)
+
     # What the judge is told.
 
     def want(self, topic, tags):
@@ -101,6 +143,12 @@ class Team:
         self.catch_up()
         for tag in tags:
             self.judge.wanted.pop((topic, tag), None)
+
+    def pay(self, topic, announced):
+        """A command has said that it skips so many messages. All others must come."""
+        before = self.traffic.next_number
+        self.wait(lambda: self.outstanding(0) or self.judge.unannounced(topic, before, announced))
+        self.judge.wanted |= {key: before for key in self.judge.wanted if key[0] == topic}
 
     def await_news(self):
         """A topic or tag that is new to the group is owed from when the newest member has got a first message of it."""
@@ -120,7 +168,7 @@ class Team:
 
     def deliveries(self):
         seen = [one for listener in self.listeners for one in listener.deliveries()]
-        return sorted(seen, key=lambda one: one.wall_ms)
+        return sorted((one for one in seen if one.wall_ms >= self.since_ms), key=lambda one: one.wall_ms)
 
     def outstanding(self, before):
         self.judge.processed = [number_of(one) for one in self.deliveries() if not one.fails]
@@ -136,15 +184,27 @@ class Team:
         check(not wrong, "; ".join(wrong))
         return balances
 
+    def unsettled(self):
+        return self.judge.unsettled(self.balances())
+
+    def shows_no_lag(self, why):
+        queues = why.get("description", {}).get("queues", [])
+        return not why["missing"] and not any(int(queue["lag"]) for queue in queues)
+
     def catch_up(self, meanwhile=lambda: None):
         """Waits until the listeners have processed all that is owed so far."""
         before = self.traffic.next_number
-        self.wait(lambda: meanwhile() or self.outstanding(before))
+
+        def outstanding():
+            meanwhile()
+            return self.outstanding(before)
+
+        self.wait(outstanding, is_lag=True)
         if self.listeners:
             self.balances()
 
-    def wait(self, complaints, pause=0.5):
-        """Waits until `complaints` returns none, for as long as the judge allows."""
+    def wait(self, complaints, pause=0.5, is_lag=False):
+        """Waits until `complaints` returns none, for as long as the judge allows. `is_lag`: they are about messages."""
         stall, verdict = Stall(time.monotonic()), None
         asked = stall.began
         while left := complaints():
@@ -156,7 +216,7 @@ class Team:
                 causes += ["a server was away"] * bool(why["missing"] or self.site.back_since > asked)
                 asked = time.monotonic()
                 self.note(f"waits, because {left[0]}; causes: {causes}")
-                verdict = stall.verdict(asked, causes, left)
+                verdict = stall.verdict(asked, causes, left, is_hidden=is_lag and self.shows_no_lag(why))
 
     def pass_time(self, seconds):
         if self.site.has_failed.wait(seconds):

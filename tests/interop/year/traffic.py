@@ -17,10 +17,6 @@ def number_of(message):
     return int(message.body.partition(b" ")[0])
 
 
-def channel_of(tag, message_group):
-    return f"{tag}-{message_group}"
-
-
 class Traffic:
     """Sends one message at a time, so that the numbers are in the order in which the server has stored them."""
 
@@ -28,7 +24,6 @@ class Traffic:
         self.site, self.language, self.topics, self.is_ordered, self.random = site, language, topics, is_ordered, random
         self.sent = []  # what the server has acknowledged
         self.next_number = 0
-        self.has_channels = False  # in the place of message groups
         self._sending, self._stopped = threading.Lock(), threading.Event()
         self._producer = self._trickle = None
 
@@ -58,18 +53,36 @@ class Traffic:
         while not self._stopped.wait(TRICKLE_SECONDS):
             self._send()
 
+    def take_number(self):
+        """For a message that somebody else sends."""
+        with self._sending:
+            self.next_number += 1
+            return self.next_number - 1
+
+    def message_group(self, tag):
+        return f"k{self.random.randrange(MESSAGE_GROUPS)}" if self.is_ordered else None
+
+    def store(self, one):
+        """Returns whether the message is owed."""
+        self.submit(one, **({"message_group": one.message_group} if one.message_group else {}))
+        return True
+
+    def submit(self, one, **options):
+        return self._producer.submit(one.topic, b"%d" % one.number + PADDING, tag=one.tag, **options).result(120)
+
+    def ask(self, what, **arguments):
+        return self._producer.agent.call(what, self._producer.name, **arguments)
+
     def _send(self, topic=None, tag=None):
         with self._sending:
-            group = f"k{self.random.randrange(MESSAGE_GROUPS)}" if self.is_ordered else None
             topic, tag = topic or self.random.choice(self.topics), tag or self.random.choice(TAGS)
-            field, group = ("channel", channel_of(tag, group)) if self.has_channels else ("message_group", group)
-            one = Sent(self.next_number, topic, tag, group)
+            one = Sent(self.next_number, topic, tag, self.message_group(tag))
             self.next_number += 1
-            options = {"tag": one.tag} | ({field: group} if group else {})
             try:
-                self._producer.submit(one.topic, b"%d" % one.number + PADDING, **options).result(120)
+                is_owed = self.store(one)
             except (AgentError, concurrent.futures.TimeoutError) as error:  # it may be stored, but is not owed
                 self.site.note(self.language, f"the send of {one} failed: {str(error).splitlines()[:1]}")
                 return False
-            self.sent.append(one)
+            if is_owed:
+                self.sent.append(one)
             return True

@@ -20,13 +20,10 @@ class WorkerTeam(Team):
             member = HttpWorker(self.site.http_addresses, *wish, **options)
         else:
             member = ShellWorker(self.site.cluster, *wish, **options)
-        self.note(f"{member.name} has started with {wish[1:]} {options}")
-        self.members.append(self.site.adopt(member))
-        self.listeners.append(member)
-        return member
+        return self.join(self.site.adopt(member), options)
 
     def draw_steps(self, long):
-        return self.random.sample(STEPS, len(STEPS) if long else 3)
+        return [steps.begin, *self.random.sample(STEPS, len(STEPS) if long else 3)]
 
 
 STEPS = [

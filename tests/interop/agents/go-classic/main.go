@@ -33,6 +33,7 @@ type request struct {
 	AccessKey        string            `json:"access_key"`
 	Secret           string            `json:"secret"`
 	FailAttempts     int32             `json:"fail_attempts"`
+	WorkMs           int64             `json:"work_ms"`
 	Ordered          bool              `json:"ordered"`
 	DefaultStart     bool              `json:"default_start"`
 	SQL              bool              `json:"sql"`
@@ -127,6 +128,7 @@ func (a *agent) deliver(r *request, messages []*primitive.MessageExt) bool {
 			MessageID: m.MsgId, Topic: m.Topic, Body: m.Body, Tag: m.GetTags(), Keys: strings.Fields(m.GetKeys()), Properties: m.GetProperties(),
 			Attempt: m.ReconsumeTimes + 1, MessageGroup: m.GetProperty("__SHARDINGKEY"), Queue: m.Queue.QueueId, AtMs: float64(time.Now().UnixMicro()) / 1e3}})
 	}
+	time.Sleep(time.Duration(r.WorkMs) * time.Millisecond)
 	return !fails
 }
 

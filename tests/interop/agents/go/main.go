@@ -40,6 +40,7 @@ type request struct {
 	FailTag          string            `json:"fail_tag"`
 	Hold             bool              `json:"hold"`
 	HoldTag          string            `json:"hold_tag"`
+	WorkMs           int64             `json:"work_ms"`
 	PauseMs          int64             `json:"pause_ms"`
 	Lite             bool              `json:"lite"`
 	Channel          string            `json:"channel"`
@@ -185,6 +186,7 @@ func (a *agent) start(r request) error {
 			rmq.WithPushMessageListener(&rmq.FuncMessageListener{Consume: func(view *rmq.MessageView) rmq.ConsumerResult {
 				fails := view.GetDeliveryAttempt() <= r.FailAttempts || view.GetTag() != nil && *view.GetTag() == r.FailTag
 				a.write(map[string]any{"event": "delivery", "client": r.Client, "fails": fails, "message": describe(view)})
+				time.Sleep(time.Duration(r.WorkMs) * time.Millisecond)
 				if r.PauseMs > 0 {
 					if _, wasPaused := paused.LoadOrStore(view.GetMessageId(), true); !wasPaused {
 						return rmq.NewConsumerResultSuspend(time.Duration(r.PauseMs) * time.Millisecond)

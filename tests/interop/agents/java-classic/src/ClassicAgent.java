@@ -19,6 +19,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
 import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
@@ -37,6 +38,7 @@ import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.client.producer.TransactionListener;
 import org.apache.rocketmq.client.producer.TransactionMQProducer;
+import org.apache.rocketmq.client.producer.selector.SelectMessageQueueByHash;
 import org.apache.rocketmq.client.utils.MessageUtil;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
@@ -112,6 +114,9 @@ public class ClassicAgent {
     String failTag = start.has("fail_tag") ? start.get("fail_tag").getAsString() : "";
     boolean fails = messages.stream().anyMatch(message -> message.getReconsumeTimes() < failAttempts || failTag.equals(message.getTags()));
     messages.forEach(message -> report(start.get("client").getAsString(), fails, message));
+    if (start.has("work_ms")) {
+      LockSupport.parkNanos(start.get("work_ms").getAsLong() * 1_000_000);
+    }
     return !fails;
   }
 
@@ -218,6 +223,10 @@ public class ClassicAgent {
     if (r.has("broadcast")) { // The versions have this type in different packages.
       consumer.setMessageModel(Enum.valueOf(consumer.getMessageModel().getDeclaringClass(), "BROADCASTING"));
     }
+    if (r.has("pop")) { // Version 4 has neither method.
+      DefaultMQPushConsumer.class.getMethod("setClientRebalance", boolean.class).invoke(consumer, false);
+      DefaultMQPushConsumer.class.getMethod("setPopInvisibleTime", long.class).invoke(consumer, 10_000L);
+    }
     if (r.has("fail_tag")) { // What failed is handed back before the position is saved.
       consumer.setAwaitTerminationMillisWhenShutdown(20_000);
     }
@@ -320,7 +329,7 @@ public class ClassicAgent {
     reply.add("by_key", found);
   }
 
-  // `how`: sync, async, one_way, batch (of `count` messages), queue (the chosen one), request (and waits for the reply), prepare (for "commit").
+  // `how`: sync, async, one_way, batch (of `count` messages), queue (the chosen one), key (its hash chooses), request (and waits for the reply), prepare (for "commit").
   void send(JsonObject r, JsonObject reply) throws Exception {
     DefaultMQProducer producer = producers.get(r.get("client").getAsString());
     Message message = messageOf(r);
@@ -345,6 +354,9 @@ public class ClassicAgent {
         // Counted over all shards, in the order of their names.
         sent = producer.send(message, (queues, ignored, number) -> queues.stream().sorted().skip((Integer) number).findFirst().orElseThrow(),
             r.get("queue").getAsInt());
+        break;
+      case "key":
+        sent = producer.send(message, new SelectMessageQueueByHash(), r.get("key").getAsString());
         break;
       case "batch":
         List<Message> batch = new ArrayList<>();

@@ -23,6 +23,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientConfigurationBuilder;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
@@ -101,6 +102,9 @@ public final class Agent {
     event.addProperty("fails", fails);
     event.add("message", describe(view));
     write(event);
+    if (start.has("work_ms")) {
+      LockSupport.parkNanos(start.get("work_ms").getAsLong() * 1_000_000);
+    }
     if (start.has("pause_ms") && paused.add(view.getMessageId().toString())) {
       return (ConsumeResult) byName("consumer.ConsumeResultSuspend", null, "of", Duration.ofMillis(start.get("pause_ms").getAsLong()));
     }

@@ -1,0 +1,188 @@
+"""Teams that use the classic Java client in other ways than with a push consumer of a clustering group."""
+
+import contextlib
+import json
+import time
+
+import rocketmq
+from context import check
+from known_limits import known_limit
+from report import LimitMet
+
+from . import steps
+from .simple_team import Poller
+from .team import Team
+from .traffic import TAGS, Traffic
+
+LANGUAGE = "java-classic"
+SET_MESSAGE_REQUEST_MODE = 401
+KEPT = ("--retention-time", "1h")
+
+
+class ClassicTeam(Team):
+    """It reads all tags of one topic."""
+
+    def __init__(self, site, seed, is_ordered=False):
+        super().__init__(site, LANGUAGE, seed, self.name, is_ordered)
+        del self.topics[1:]
+        [self.topic] = self.topics
+        self.reads = {self.topic: set(TAGS)}
+
+    def draw_steps(self, long):
+        """Its own step is always among them."""
+        return [
+            steps.begin,
+            *self.own_steps,
+            *self.random.sample(self.usual_steps, len(self.usual_steps) if long else 1),
+        ]
+
+    def more_queues(self, **options):
+        queues = self.site.ask("topic", "describe", self.topic)["queues"]
+        return self.command("topic", "update", self.topic, "--queues", queues + 2, **options)
+
+
+def replay_and_roll_out(team):
+    """The members have fetched the whole replay, but their applications are still busy when they end."""
+    team.traffic.burst(200)
+    team.catch_up()
+    for member in team.members:
+        member.seconds = 60
+    team.since_ms = time.time() * 1000
+    steps.reset(team, team.topic, "--to", "earliest")
+    team.pass_time(8)
+    team.scale(0)
+    team.scale(team.size)
+
+
+class PullTeam(ClassicTeam):
+    name, retention = "pull", KEPT
+    own_steps = (replay_and_roll_out,)
+    usual_steps = (Team.roll_out, steps.scale_to_zero, steps.kill_leader, steps.add_queues, steps.reset_forward)
+
+    def start_member(self):
+        return self.join(self.site.adopt(Poller(self)))
+
+
+def check_pops(team):
+    team.traffic.burst(8)
+    team.catch_up()
+    check(all("POP_CK" in one.properties for one in team.deliveries()), "the members pull instead of popping")
+
+
+class PopTeam(ClassicTeam):
+    name = "pop"
+    own_steps = (check_pops,)
+    usual_steps = (Team.roll_out, steps.kill_consumer, steps.kill_leader, steps.reset_back, steps.fail_once)
+
+    def start_member(self, **options):
+        if not self.listeners:
+            mode = json.dumps({"topic": self.topic, "consumerGroup": self.group, "mode": "POP"})
+            rocketmq.ask(self.site.entrance(), SET_MESSAGE_REQUEST_MODE, mode.encode())
+        return super().start_member(pop=True, **options)
+
+
+def add_queues_under_broadcast(team):
+    """A member that has just started asks for its next route after 30 s."""
+    team.scale(0)
+    team.scale(1)
+    team.more_queues()
+    steps.restart_producer(team)
+    before = team.traffic.next_number
+
+    def reads_too_few_queues():
+        first = team.traffic.next_number
+        team.traffic.burst(2 * team.site.ask("topic", "describe", team.topic)["queues"])
+        team.pass_time(3)
+        return ["the member has not found all queues"] * team.lacks_from(first)
+
+    team.wait(reads_too_few_queues)
+    with (
+        contextlib.suppress(LimitMet),
+        known_limit("A broadcasting consumer misses the start of a new queue", "missing"),
+    ):
+        assert not (missing := team.outstanding(before)), missing
+    team.judge.excused.update(range(team.traffic.take_number()))
+
+
+class BroadcastTeam(ClassicTeam):
+    """Its one member keeps its own offsets, and a new one begins at the end."""
+
+    name, size, retention = "broadcasting", 1, KEPT
+    own_steps = (add_queues_under_broadcast,)
+    usual_steps = (steps.kill_leader,)
+
+    def draw_steps(self, long):
+        return [begin_broadcast, *super().draw_steps(long)[1:]]
+
+    def start_member(self):
+        return super().start_member(broadcast=True)
+
+    def stop_member(self, member):
+        self.give_up(self.topic)
+        super().stop_member(member)
+
+    def before_restore(self):
+        self.judge.wanted.clear()
+        self.scale(0)
+
+    def lacks_from(self, first):
+        self.outstanding(0)
+        return any(one.number >= first and one.number not in self.judge.processed for one in self.judge.owed()[:-2])
+
+    def unsettled(self):
+        return []
+
+    def shows_no_lag(self, why):
+        return False
+
+
+def begin_broadcast(team):
+    steps.create_topics(team)
+    steps.found_group(team, declared=False)
+
+
+class SelectorTraffic(Traffic):
+    def store(self, one):
+        self.submit(one, how="key", key=one.message_group)
+        return True
+
+
+def add_queues_with_backlog(team):
+    """If the command refuses, the team does what it says."""
+    team.command("group", "suspend", team.group)
+    team.traffic.burst(60)
+    if team.more_queues(may_refuse=True) is None:
+        team.traffic.stop()
+        team.command("group", "resume", team.group)
+        team.wait(lambda: ["the command refuses"] * (team.more_queues(may_refuse=True) is None), pause=2)
+    steps.restart_producer(team)
+    team.scale(0)
+    team.command("group", "resume", team.group)
+    team.scale(team.size)
+
+
+class SelectorTeam(ClassicTeam):
+    """Its producer chooses a queue for each key, and its listeners are ordered."""
+
+    name, traffic_kind, topic_type = "selector", SelectorTraffic, "normal"
+    own_steps = (add_queues_with_backlog,)
+    usual_steps = (Team.roll_out, steps.scale_to_zero, steps.kill_leader, steps.reset_back)
+
+    def __init__(self, site, seed):
+        super().__init__(site, seed, is_ordered=True)
+
+
+def change_kind_of_client(team):
+    """One member after the other, from the classic client to the gRPC one or back."""
+    team.is_classic = not team.is_classic
+    team.language = LANGUAGE if team.is_classic else "java"
+    steps.in_a_rush(team, team.roll_out)
+
+
+class MixedTeam(ClassicTeam):
+    name = "mixed"
+    own_steps = (change_kind_of_client, steps.fail_once, change_kind_of_client)
+    usual_steps = (steps.kill_leader, steps.reset_back)
+
+
+KINDS = [PullTeam, PopTeam, BroadcastTeam, SelectorTeam, MixedTeam]

@@ -1,0 +1,175 @@
+"""What befalls the whole cluster, with the procedures of docs/repair.md. All teams keep their traffic and members."""
+
+import concurrent.futures
+import shutil
+import subprocess
+import time
+
+import faults
+from context import SECONDS, check, wait_until
+from launcher import free_port
+
+SMALL_DISK = "128m"
+FREES_SECONDS = 7 * 60  # docs/repair.md promises six minutes
+
+
+class Operator:
+    def __init__(self, site, teams, random):
+        self.site, self.cluster, self.teams, self.random = site, site.cluster, teams, random
+
+    def command(self, *arguments):
+        self.site.note("operator", f"fulmarctl {' '.join(map(str, arguments))}")
+        done = self.site.run(*arguments)
+        check(done.returncode == 0, f"fulmarctl {' '.join(map(str, arguments))}: exit {done.returncode}: {done.stderr}")
+        return done.stdout
+
+    def offline(self, *arguments):
+        done = self.cluster.offline(*arguments)
+        self.site.note("operator", f"fulmar {' '.join(map(str, arguments))}: {done.stdout}{done.stderr}")
+        check(done.returncode == 0, f"fulmar {arguments[0]}: exit {done.returncode}: {done.stderr}")
+
+    def each_team(self, do):
+        with concurrent.futures.ThreadPoolExecutor(len(self.teams)) as threads:
+            list(threads.map(do, self.teams))
+
+    def any_replica(self):
+        """Of the first shard or of the offset service."""
+        stores = [one for one in self.cluster.processes if one.role != "registry" and one.name != "shard-1"]
+        return self.random.choice(stores)
+
+    def address(self, process):
+        return self.cluster.address(process.health_port)
+
+    def start(self, *processes):
+        self.cluster.start(processes)
+        self.site.await_servers()
+
+    def mark(self):
+        """Returns each team's first message that may be lost from now on. The one before the next may be under way."""
+        return {team: team.traffic.next_number - 1 for team in self.teams}
+
+    def go_on_from(self, first_lost):
+        self.each_team(lambda team: team.after_restore(first_lost[team]))
+
+
+def apply_export(operator):
+    file = operator.cluster.directory / "export.yaml"
+    file.write_text(operator.command("export"))
+    operator.command("apply", file)
+    check(operator.command("export") == file.read_text(), "applying an export has changed it")
+
+
+def rebuild_index(operator):
+    victim = operator.any_replica()
+    victim.stop(SECONDS)
+    operator.offline("index", "rebuild", *victim.options())
+    operator.start(victim)
+
+
+def change_leader(operator):
+    before = operator.site.leader()
+    operator.command("shard", "transfer", "shard-0")
+    check(operator.cluster.leader() is not before, "the command has ended, but the leader is the same")
+
+
+def maintain(operator):
+    victim = operator.any_replica()
+    operator.command("node", "check", operator.address(victim))
+    victim.wanted = False
+    operator.command("node", "drain", operator.address(victim))
+    check(victim.wait_end(SECONDS) == 0, "the drained server has failed")
+    operator.start(victim)
+
+
+def lose_disk(operator):
+    victim = operator.any_replica()
+    faults.without_its_disk(operator.cluster, victim)
+    operator.start(victim)
+
+
+def replace_machine(operator):
+    """The last peer, which no client knows."""
+    cluster = operator.cluster
+    old = cluster.processes.pop()
+    old.kill()
+    ports = {one.number: one.health_port for one in cluster.processes} | {old.number + 1: free_port()}
+    new = cluster.peer(old.number + 1, ports)
+    cluster.processes.append(new)
+    new.start()
+    wait_until(lambda: operator.address(new) in operator.site.run("cluster", "status").stdout, "it is not listed")
+    operator.command("node", "replace", operator.address(old), operator.address(new))
+    logs = operator.site.ask("shard", "list")
+    members = {one["id"] for log in logs for one in log["replicas"] if one["role"] != "none"}
+    check(old.number not in members, f"the command has ended, but the old machine is a member: {logs}")
+    operator.site.await_servers()
+
+
+def restore(operator):
+    cluster = operator.cluster
+    target, first_lost = cluster.directory / f"backup-{time.monotonic_ns()}", operator.mark()
+    operator.offline("backup", "--data", operator.any_replica().data, "--to", target)
+    operator.each_team(lambda team: team.during_lost_time())
+    operator.each_team(lambda team: team.before_restore())
+    cluster.kill()
+    for process in cluster.processes:
+        operator.offline("restore", "standalone", *process.options(), "--from", target, "--replace")
+    cluster.start()
+    operator.command("cluster", "resume-retention")
+    operator.site.await_servers()
+    operator.go_on_from(first_lost)
+
+
+def lose_majority(operator):
+    cluster, survivor, first_lost = operator.cluster, operator.any_replica(), operator.mark()
+    operator.each_team(lambda team: team.during_lost_time())
+    operator.each_team(lambda team: team.before_restore())
+    for process in cluster.processes:
+        process.kill() if process is survivor else faults.without_its_disk(cluster, process)
+    for process in cluster.processes:
+        operator.offline("recover", "standalone", *process.options(), "--survivors", survivor.number)
+    operator.start(*cluster.processes)
+    operator.go_on_from(first_lost)
+
+
+def fill_disks(operator):
+    """A neighbour fills them, and is given up. The servers move to small disks first, and stay there."""
+    cluster, site = operator.cluster, operator.site
+    for process in cluster.processes:
+        process.stop(SECONDS)
+        before = process.data.rename(process.data.with_suffix(".large"))
+        process.data.mkdir()
+        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SMALL_DISK}", "tmpfs", process.data], check=True)
+        shutil.copytree(before, process.data, ignore=shutil.ignore_patterns("replaced-*"), dirs_exist_ok=True)
+        cluster.start([process])
+    body = cluster.directory / "flood"
+    body.write_bytes(operator.random.randbytes(512 << 10))
+    operator.command("topic", "create", "flood", "--retention-time", "1h")
+
+    def is_full():
+        site.try_once("send", "flood", "--file", body)
+        return "refuses sends" in site.run("cluster", "status").stdout
+
+    wait_until(is_full, "the status does not say that the disks are full", 10 * SECONDS)
+    operator.command("topic", "delete", "flood", "--force")
+    wait_until(lambda: not site.try_once("send", "relief", "body").returncode, "no room is freed", FREES_SECONDS)
+
+
+def drain_shard(operator):
+    """Only if a team has added the second one."""
+    shard = next((one for one in operator.cluster.processes if one.name == "shard-1"), None)
+    if shard is None:
+        return
+    for team in operator.teams:
+        operator.site.run("dlq", "dismiss", team.group)
+    operator.command("shard", "drain", "shard-1", "--no-wait")
+    operator.command("shard", "drain", "shard-1", "--cancel")
+
+
+def draw(mode, long, has_own_world, random):
+    """A short year has one quick emergency. A long one has all that its cluster allows."""
+    quick = [apply_export, rebuild_index] + [change_leader, maintain, lose_disk] * (mode in ("peers", "replicas"))
+    if not long:
+        return [random.choice(quick)]
+    slow = {"standalone": [restore], "peers": [replace_machine, restore, lose_majority]}.get(mode, [drain_shard])
+    drawn = random.sample(quick + slow, len(quick + slow))
+    return drawn + [fill_disks] * (has_own_world and mode in ("standalone", "peers"))
