@@ -45,6 +45,7 @@ def replay_and_roll_out(team):
     """The members have fetched the whole replay, but their applications are still busy when they end."""
     team.traffic.burst(200)
     team.catch_up()
+    team.wait(lambda: ["the members have not saved their offsets"] * (team.balances()[0]["waiting"] > 20))
     for member in team.members:
         member.seconds = 60
     team.since_ms = time.time() * 1000
