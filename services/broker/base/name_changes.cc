@@ -179,19 +179,22 @@ void NameChanges::OnRefused(const absl::Status& why) {
 
 // ---- after a restore
 
-static Term TermOfLastCatchUp(const ShardState& state) {
-  const auto note = state.logged_progress().find({index::kNamesGroup, {0, 0}, "", 0});
-  return {note == state.logged_progress().end() ? 0 : static_cast<int64_t>(note->second.sequence)};
+static ShardState::ProgressId IdOfNamesNote() { return {index::kNamesGroup, {0, 0}, "", 0}; }
+
+static bool HasNotCaughtUp(const ShardContext& context) {
+  const auto& notes = context.state.logged_progress();
+  const auto note = notes.find(IdOfNamesNote());
+  return log::HasJumpedPast(context.term, {note == notes.end() ? 0 : static_cast<int64_t>(note->second.sequence)});
 }
 
-bool IsFirstAfterRestore(const ShardContext& context) {
-  const Term caught_up = TermOfLastCatchUp(context.state);
-  return caught_up == context.term || log::HasJumpedPast(context.term, caught_up);
+absl::Duration TimeSinceRestore(const ShardContext& context) {
+  if (HasNotCaughtUp(context)) return absl::ZeroDuration();
+  if (!context.state.logged_progress().contains(IdOfNamesNote())) return absl::InfiniteDuration();
+  const absl::StatusOr<index::QueueProgress> note = context.state.ReadLoggedProgress(IdOfNamesNote());
+  return note.ok() ? context.env.clock.Now() - index::TimeOfNamesNote(*note) : absl::ZeroDuration();
 }
 
-bool NameChanges::MustCatchUp() const {
-  return applies() && log::HasJumpedPast(context_.term, TermOfLastCatchUp(context_.state));
-}
+bool NameChanges::MustCatchUp() const { return applies() && HasNotCaughtUp(context_); }
 
 void NameChanges::CatchUp(absl::AnyInvocable<void() &&> done) {
   Start();
@@ -214,8 +217,8 @@ void NameChanges::OnAllNamed() {
   if (std::exchange(catching_up_, nullptr) == nullptr) return;
   // If the log refuses the note, the next leader catches up again.
   context_.log->Append(log::RecordType::kProgressBatch,
-                       EncodeProgressBatch({index::Encode(index::NamesNote(context_.term))}), log::Durability::kSync,
-                       log::AppendClass::kInternal, [](const auto&) {});
+                       EncodeProgressBatch({index::Encode(index::NamesNote(context_.term, context_.env.clock.Now()))}),
+                       log::Durability::kSync, log::AppendClass::kInternal, [](const auto&) {});
   std::exchange(caught_up_, nullptr)();
 }
 

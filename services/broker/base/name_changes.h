@@ -90,8 +90,8 @@ class NameChanges {
   Lifetime life_{context_.env.shard};
 };
 
-// Whether this leader is the first one of a log that was restored or recovered.
-bool IsFirstAfterRestore(const ShardContext& context);
+// How long ago the first leader of a restored or recovered log has served. Infinite if the log is neither.
+absl::Duration TimeSinceRestore(const ShardContext& context);
 
 }  // namespace fulmar::broker
 

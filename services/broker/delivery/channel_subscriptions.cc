@@ -20,6 +20,8 @@ using ChannelAction = SubscribeChannelsCommand::Action;
 constexpr size_t kBytesOfSubscription = 320;
 constexpr size_t kMostMovedAtOnce = 100;  // Each takes some look-ups.
 constexpr size_t kMostWaitingCalls = 1000;
+// By then, every living client has connected again and has sent a list.
+constexpr int64_t kDoubtMs = times::kReconnectsMs + times::kNextCallMs;
 
 absl::Status CheckSubscribing(const SubscribeChannelsCommand& command) {
   const size_t channels = command.channels.size();
@@ -74,14 +76,15 @@ ChannelSubscriptions::ChannelSubscriptions(ShardContext& context, Rules rules,
   rules_.consumers.OnSelectsChannels([this](Subscription& place) {
     // A new leader makes its places before any definition changes. So this one is new, or is back after a break.
     place.channels()->trusts_rows = std::max(place.group->copy, place.topic->copy) < context_.leads_from;
-    if (!place.channels()->trusts_rows || IsFirstAfterRestore(context_)) BeginDoubt(*place.channels());
+    if (!place.channels()->trusts_rows || TimeSinceRestore(context_) < absl::Milliseconds(kDoubtMs))
+      BeginDoubt(*place.channels());
     Recount(place);
     wake_(place);
   });
 }
 
 void ChannelSubscriptions::BeginDoubt(ChannelReaders& readers) const {
-  if (!readers.doubt) readers.doubt = {.until_ms = context_.NowMs() + times::kReconnectsMs + times::kNextCallMs};
+  if (!readers.doubt) readers.doubt = {.until_ms = context_.NowMs() + kDoubtMs};
 }
 
 Subscription* ChannelSubscriptions::Find(uint64_t id) {

@@ -375,6 +375,19 @@ TEST_F(RestoredShardTest, ItSkipsAsAlwaysOnceEveryClientHasAskedIt) {
   EXPECT_EQ(Row().lag, 0);
 }
 
+TEST_F(RestoredShardTest, ALeaderThatComesSoonWaitsTooButALaterOneDoesNot) {
+  for (const auto& [later, lag] : {std::pair(absl::Minutes(1), 1), {absl::Hours(3), 0}}) {
+    PassWith("a", later);
+    Stop();
+    Start();
+    Put({"b1"});
+
+    PassWith("a", absl::Seconds(40));
+
+    EXPECT_EQ(Row().lag, lag) << later;
+  }
+}
+
 TEST_F(StoredSubscriptionsTest, WaitingReceivesAreServedAtTheRateOfTheirUser) {
   Start();
   ReceiveCommand command = MakeReceive("t", "g", By("a", "a"));

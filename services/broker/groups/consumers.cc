@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/base/name_changes.h"
 #include "services/broker/api/audits.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/backlog.h"
@@ -23,10 +24,11 @@ namespace {
 constexpr absl::Duration kQueuesAreAddedWithin = absl::Minutes(1);  // to all subscriptions of a topic
 constexpr absl::Duration kJustCreated = absl::Seconds(5);
 
-// Whether this is one of the first leaders since the log was restored or recovered.
-bool FollowsRestore(Term term) {
+// Whether members from before a restore or recovery may still be unknown. Logs before format version 3 do not note its time, so the term must tell as well.
+bool FollowsRestore(const ShardContext& context) {
   constexpr int64_t kFirstTerms = 10;
-  return term.value >= log::kTermsAhead && term.value % log::kTermsOfHistory <= kFirstTerms;
+  const int64_t term = context.term.value;
+  return term >= log::kTermsAhead && term % log::kTermsOfHistory <= kFirstTerms && TimeSinceRestore(context) < context.options.auto_renew_limit;
 }
 
 GroupQueue::Gaps GapsIn(const Topic& topic) { return topic.definition.retention.latest_of_key ? GroupQueue::Gaps::kPossible : GroupQueue::Gaps::kNone; }
@@ -338,7 +340,7 @@ void Consumers::ExpectMembers(Subscription& subscription) const {
   // The copy lacks the filters of members that came after it was made. Any client that has not asked yet may have one.
   const int64_t heard_all_ms = clients_.heard_all_ms();
   const int64_t silent_until_ms = heard_all_ms + absl::ToInt64Milliseconds(context_.options.auto_renew_limit);
-  if (FollowsRestore(context_.term) && now_ms < silent_until_ms) {
+  if (now_ms < silent_until_ms && FollowsRestore(context_)) {
     subscription.takers.ExpectOthers(Takers::From::kOtherShard, heard_all_ms + times::kReconnectsMs);
     for (Takers::Taker& taker : subscription.takers.all()) {
       if (taker.unheard) taker.inherited_until_ms = silent_until_ms;

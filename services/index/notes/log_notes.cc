@@ -35,12 +35,15 @@ QueueProgress ResumeNote(Term term) {
   return note;
 }
 
-QueueProgress NamesNote(Term term) {
+QueueProgress NamesNote(Term term, absl::Time now) {
   QueueProgress note;
   note.group = kNamesGroup;
   note.sequence = static_cast<uint64_t>(term.value);
+  note.cursor = absl::ToUnixSeconds(now);
   return note;
 }
+
+absl::Time TimeOfNamesNote(const QueueProgress& note) { return absl::FromUnixSeconds(note.cursor); }
 
 QueueProgress RowOfRetriesNote(RetriesNote note, uint64_t sequence) {
   QueueProgress row;

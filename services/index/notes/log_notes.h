@@ -41,7 +41,9 @@ std::vector<std::string> ShardsInNote(const QueueProgress& note);
 
 // The last term in which a restored log has heard what became of its names (broker/base/name_changes.h).
 inline constexpr char kNamesGroup[] = "(names)";
-QueueProgress NamesNote(Term term);
+QueueProgress NamesNote(Term term, absl::Time now);
+// Notes of version 0.3.0 say 1970.
+absl::Time TimeOfNamesNote(const QueueProgress& note);
 
 // The first retry of a deleted topic that was skipped in a queue of a retry topic (broker/settle/returning_retries.h).
 // The row's sequence has the offset.
