@@ -155,12 +155,10 @@ def fill_disks(operator):
 
 
 def drain_shard(operator):
-    """Only if a team has added the second one."""
+    """If a team has added the second one. Its topics leave it, and stay away when the drain is cancelled."""
     shard = next((one for one in operator.cluster.processes if one.name == "shard-1"), None)
     if shard is None:
         return
-    for team in operator.teams:
-        operator.site.run("dlq", "dismiss", team.group)
     operator.command("shard", "drain", "shard-1", "--no-wait")
     operator.command("shard", "drain", "shard-1", "--cancel")
 

@@ -45,9 +45,8 @@ def draw_guests(site, languages, seed, takes_all, is_final):
     if "cpp" in languages and "--exec" in site.run("receive", "--help").stdout:
         site.http_addresses = list(site.cluster.listen_for_http())
         guests += [worker_team.WorkerTeam(site, kind, seed) for kind in some(worker_team.KINDS, "kind of workers")]
-    others = [*classic_teams.KINDS, held_team.HeldTeam, simple_team.SimpleTeam] * (
-        {"java", "java-classic"} <= set(languages)
-    )
+    has_java = {"java", "java-classic"} <= set(languages)
+    others = [*classic_teams.KINDS, held_team.HeldTeam, simple_team.SimpleTeam] if has_java else []
     return guests + [kind(site, seed) for kind in some(others, "guest")]
 
 
@@ -99,11 +98,8 @@ def live_through(mode, operator, emergency):
 
 def draw_mode(chance, seed, programs):
     mode = chance.choice(MODES)
-    knows_peers = (
-        "--peers"
-        in subprocess.run([programs / "fulmar", "--help-all"], capture_output=True, text=True, check=False).stdout
-    )
-    return "peers" if knows_peers and random.Random(f"{seed}/peers").random() < PEERS else mode
+    its_help = subprocess.run([programs / "fulmar", "--help-all"], capture_output=True, text=True, check=False).stdout
+    return "peers" if "--peers" in its_help and random.Random(f"{seed}/peers").random() < PEERS else mode
 
 
 def live(seed, options, languages, pool, folder, clusters, has_own_world):
