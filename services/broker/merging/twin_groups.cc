@@ -9,7 +9,7 @@
 namespace fulmar::broker {
 namespace {
 
-// What consumers finish within this time after the deletion of their group only races with it.
+// If the shard hears of a deletion within this time, what consumers have finished since only raced with it.
 constexpr absl::Duration kRacesWithDeletion = absl::Milliseconds(100);
 
 }  // namespace
@@ -18,10 +18,12 @@ constexpr absl::Duration kRacesWithDeletion = absl::Milliseconds(100);
 // takes the places over.
 void AutoCreate::OnGroupDeleted(const index::GroupDefinition& gone) {
   const Group* const group = context_.state.FindGroup(gone.name);
+  const absl::Time deleted = index::TimeOfVersion(gone.version);
+  const bool is_late = context_.env.clock.Now() > deleted + kRacesWithDeletion;
   const bool is_in_use =
       group != nullptr && !group->deleting && group->definition.version <= gone.version &&
       (IsDeletionOfGroupOutdated(context_, *group, gone.version, names_.follows_since()) ||
-       on_outdated_.has_consumed_since(gone.name, index::TimeOfVersion(gone.version) + kRacesWithDeletion));
+       (is_late && on_outdated_.has_consumed_since(gone.name, deleted)));
   if (!is_in_use) return DeleteGroup(gone);
   deleted_in_use_.insert(gone.name);
   auto decide = [this, gone, term = context_.term](absl::StatusOr<index::GroupDefinition> now) {
