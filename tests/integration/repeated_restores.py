@@ -20,6 +20,9 @@ def replace(cluster, old):
     new = cluster.start_successor(old, number)
     cluster.all.append(new)
     cluster.registry.ctl("--timeout", "50s", "node", "replace", old.host, new.host)
+    for machine in cluster.all:
+        stored = next(machine.servers["broker"].data.glob("broker/**/members")).read_text()
+        check(f'forgotten_registries: "{old.host}:' in stored, f"{machine.host} would miss it after a crash: {stored}")
     cluster.await_well()
 
 

@@ -3,6 +3,7 @@
 #include <iostream>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <utility>
@@ -226,19 +227,31 @@ class NodeReplacement {
     return Change(*session_, log, changes);
   }
 
+  static absl::Status TellToForget(Session& session, const std::string& registry) {
+    members::v1::ForgetRegistryRequest request;
+    request.set_address(registry);
+    members::v1::ForgetRegistryResponse response;
+    const auto context = session.NewContext();
+    const grpc::Status asked =
+        members::v1::MemberAdminService::NewStub(session.channel())->ForgetRegistry(context.get(), request, &response);
+    return asked.ok() ? absl::OkStatus() : session.ToStatus(asked, *context);
+  }
+
   // Ends when no broker misses a registry of the old machine any more.
   absl::Status ForgetRegistries() {
     FULMAR_ASSIGN_OR_RETURN(const admin::v1::GetClusterStatusResponse status, Survey());
     absl::Status missed;
     for (const admin::v1::ServiceStatus& process : status.services()) {
       if (process.role() != "registry" || !IsOnNode(process, machines_.old_node)) continue;
-      members::v1::ForgetRegistryRequest request;
-      request.set_address(process.endpoint());
-      members::v1::ForgetRegistryResponse response;
-      const auto context = session_->NewContext();
-      const grpc::Status asked = members::v1::MemberAdminService::NewStub(session_->channel())
-                                     ->ForgetRegistry(context.get(), request, &response);
-      if (!asked.ok()) return session_->ToStatus(asked, *context);
+      FULMAR_RETURN_IF_ERROR(TellToForget(*session_, process.endpoint()));
+      // The status cannot show when the new machine has heard of it, but a backup from there must know it.
+      for (const Succession& one : replaced_) {
+        if (!told_.insert({one.new_replica.endpoint(), process.endpoint()}).second) continue;
+        SessionOptions options = session_->options();
+        options.endpoint = one.new_replica.endpoint();
+        Session successor(std::move(options));
+        TellToForget(successor, process.endpoint()).IgnoreError();
+      }
       if (process.presence() != admin::v1::PRESENCE_ANSWERS)
         missed = absl::UnavailableError(absl::StrCat("brokers still look for the registry at ", process.endpoint()));
     }
@@ -250,6 +263,7 @@ class NodeReplacement {
   std::optional<Session> at_new_machine_;
   const Machines machines_;
   std::vector<Succession> plan_, replaced_;
+  std::set<std::pair<std::string, std::string>> told_;  // which new process, and of which registry
 };
 
 absl::Status ReplaceNode(Session& session, const Machines& machines, bool json) {

@@ -74,8 +74,12 @@ void MemberServices::ForgetService::ForgetRegistry(common::UnaryCall* call,
                                                    members::v1::ForgetRegistryResponse* /*response*/) {
   if (const auto parsed = common::ParseHostPort(request->address()); !parsed.ok())
     return call->Finish({grpc::StatusCode::INVALID_ARGUMENT, std::string(parsed.status().message())});
-  for (ClusterMembers* const members : all_) members->ForgetRegistry(request->address());
-  call->Finish(grpc::Status::OK);
+  // They share the control thread, so the last one answers for all.
+  for (ClusterMembers* const members : all_) {
+    members->ForgetRegistry(request->address(), [call, is_last = members == all_.back()] {
+      if (is_last) call->Finish(grpc::Status::OK);
+    });
+  }
 }
 
 ClusterMembers::Peer::Peer(Process& process, Role service, const std::string& address)
@@ -90,7 +94,7 @@ ClusterMembers::ClusterMembers(Process& process, MemberServices& cards, ReplicaL
       directory_(DirectoryOptionsOf(process, link),
                  path_.empty() ? "" : common::ReadWholeFile(process.machine().files, path_).value_or("")) {
   cards.Add(*this);
-  Apply();
+  Apply(directory());
 }
 
 members::v1::Card ClusterMembers::Hear(const members::v1::Card& caller) {
@@ -113,16 +117,20 @@ void ClusterMembers::HearClock(const members::v1::Card& card) {
     process_.machine().clock.Hear(card.replica(), absl::FromUnixMillis(card.clock_ms()));
 }
 
-void ClusterMembers::ForgetRegistry(const std::string& address) {
+void ClusterMembers::ForgetRegistry(const std::string& address, std::function<void()> stored) {
   absl::MutexLock lock(&mutex_);
   directory_.ForgetRegistry(address);
+  process_.control().Post([this, stored = std::move(stored)] {
+    if (own_ != nullptr && !stopped_) Store(directory());
+    stored();
+  });
 }
 
 void ClusterMembers::Start(log::ReplicaControl* own, OnRegistries on_registries) {
   process_.control().Post([this, own, on_registries = std::move(on_registries)]() mutable {
     own_ = own;
     on_registries_ = std::move(on_registries);
-    Apply();
+    Apply(directory());
     BeginRound();
   });
 }
@@ -143,7 +151,10 @@ void ClusterMembers::Meet(members::Addresses announced) {
 }
 
 std::vector<admin::v1::ServiceStatus> ClusterMembers::Known() const {
-  const members::Directory directory = this->directory();
+  absl::ReleasableMutexLock lock(&mutex_);
+  const members::Directory directory = directory_;
+  const std::set<std::string> registries = applied_registries_;
+  lock.Release();
   std::vector<admin::v1::ServiceStatus> known;
   const auto add = [&](const char* role, const std::string& address) -> admin::v1::ServiceStatus& {
     admin::v1::ServiceStatus& row = known.emplace_back();
@@ -152,7 +163,7 @@ std::vector<admin::v1::ServiceStatus> ClusterMembers::Known() const {
     row.set_problem(directory.ProblemWith(address));
     return row;
   };
-  for (const std::string& address : directory.Registries()) {
+  for (const std::string& address : registries) {
     // Nobody misses a registry that no configuration names.
     if (directory.IsConfiguredRegistry(address) || directory.HasAnswered(address)) add("registry", address);
   }
@@ -241,8 +252,9 @@ void ClusterMembers::EndRound() {
     absl::MutexLock lock(&mutex_);
     directory_.Take(std::exchange(answers_, {}), process_.machine().random.Next());
   }
-  Store(directory());
-  Apply();
+  const members::Directory known = directory();
+  Store(known);
+  Apply(known);
   if (SetsClock()) WatchClock();
   process_.control().After(kBetweenExchanges, [this] { BeginRound(); });
 }
@@ -272,12 +284,12 @@ void ClusterMembers::Store(const members::Directory& directory) {
   stored_ = std::move(text);
 }
 
-void ClusterMembers::Apply() {
-  if (link_ != nullptr) {
+void ClusterMembers::Apply(const members::Directory& known) {
+  {
     absl::MutexLock lock(&mutex_);
-    link_->SetAddresses(directory_.replicas());
+    if (link_ != nullptr) link_->SetAddresses(directory_.replicas());
+    applied_registries_ = known.Registries();
   }
-  const members::Directory known = directory();
   Point(offset_, Role::kOffset, known.OffsetEndpoints());
   Point(registries_, Role::kRegistry, known.Registries());
   Point(other_replicas_, service(), known.OtherReplicas());

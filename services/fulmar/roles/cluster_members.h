@@ -78,7 +78,7 @@ class ClusterMembers {
 
   // As those of the Directory; Hear() returns its card. Any thread.
   members::v1::Card Hear(const members::v1::Card& caller);
-  void ForgetRegistry(const std::string& address);
+  void ForgetRegistry(const std::string& address, std::function<void()> stored);
   void Meet(members::Addresses announced);
   // The processes that should be there, for the cluster's status. A row has a problem if this process cannot use that
   // one. Any thread.
@@ -109,7 +109,7 @@ class ClusterMembers {
   void KnowOwnLog(const log::ReplicaGroup& group);
   void BeginRound();
   void EndRound();
-  void Apply();
+  void Apply(const members::Directory& known);
   void Point(const common::ReplicaChannels& channels, Role service, const std::set<std::string>& addresses);
   void Store(const members::Directory& directory);
 
@@ -128,6 +128,8 @@ class ClusterMembers {
 
   mutable absl::Mutex mutex_;
   members::Directory directory_ ABSL_GUARDED_BY(mutex_);
+  // The status shows these, so `node replace` ends only when each broker has stored that a registry is forgotten.
+  std::set<std::string> applied_registries_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace fulmar
