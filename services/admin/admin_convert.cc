@@ -104,6 +104,9 @@ admin::v1::Topic ToProto(const index::TopicDefinition& topic) {
   proto.set_replication(IsOfLeader(topic.durability) ? admin::v1::REPLICATION_LEADER : admin::v1::REPLICATION_QUORUM);
   for (const std::string& shard : topic.shards) proto.add_shards(shard);
   for (const index::ClosedShard& closed : topic.closed) proto.add_closed_shards(closed.shard);
+  proto.set_has_broadcasters(topic.has_broadcasters);
+  proto.set_has_ordered_listeners(topic.has_ordered_listeners);
+  proto.set_awaits_readers(topic.earlier.has_value());
   SetTime(topic.created, proto.mutable_created());
   *proto.mutable_message_ttl() = v2edge::ToProto(topic.message_ttl);
   *proto.mutable_dedup_window() = v2edge::ToProto(topic.dedup_window);
@@ -147,6 +150,7 @@ admin::v1::DescribeTopicResponse ToProto(const std::string& shard, const broker:
   proto.set_messages_in(state.messages_in);
   proto.set_bytes_in(state.bytes_in);
   proto.set_behind_in_order(state.behind_in_order);
+  proto.set_backlog_in_order(state.backlog_in_order);
   admin::v1::ShardRetention* const retention = proto.add_shard_retentions();
   retention->set_shard(shard);
   *retention->mutable_server_time() = v2edge::ToProto(state.retention.server_time);

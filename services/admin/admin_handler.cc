@@ -12,6 +12,7 @@
 #include "services/admin/message_rights.h"
 #include "services/admin/remedy_convert.h"
 #include "services/admin/transaction_convert.h"
+#include "services/admin/whole_description.h"
 #include "services/broker/api/chosen_queues.h"
 #include "services/common/base/status.h"
 #include "services/common/grpc/grpc_status.h"
@@ -195,17 +196,27 @@ void AdminHandler::UpdateTopic(common::UnaryCall* reply, const admin::v1::Update
     response->set_replaced(request->replace());
     absl::StatusOr<index::TopicDefinition> wanted = TopicFrom(request->topic(), request->replace() ? WithDefaultSettings(*found) : *found);
     if (!wanted.ok()) return reply->Finish(ToGrpc(wanted.status()));
-    if (wanted->type != found->type || (wanted->queues != found->queues && index::HasMessageGroups(found->type))) {
-      // On as many shards as a topic of the new type has.
-      if (request->topic().shards().empty() && wanted->type != found->type) wanted->shards.clear();
+    if (wanted->type != found->type || (wanted->queues != found->queues && index::HasMessageGroups(found->type)))
       return Redefine(reply, *request, *found, *wanted, response);
+    ChangeInOrder(reply, *request, *found, *std::move(wanted), response);
+  });
+}
+
+void AdminHandler::ChangeInOrder(common::UnaryCall* reply, const admin::v1::UpdateTopicRequest& request, const index::TopicDefinition& now,
+                                 index::TopicDefinition wanted, admin::v1::UpdateTopicResponse* response) {
+  // It goes to as many shards as a topic of the new type has, unless that would break an order.
+  const bool is_placed_anew = request.topic().shards().empty() && wanted.type != now.type;
+  const bool is_checked = !request.force() && broker::SpreadsKeysAnew(now, wanted);
+  if (!is_checked && !is_placed_anew) return ChangeTopic(reply, std::move(wanted), response);
+  view_.DescribeTopic(now.name, [=, this](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) mutable {
+    absl::Status kept = broker::CheckKeysKeepTheirOrder(wanted.name, state.ok() ? state->behind_in_order() : "");
+    if (const absl::Status whole = CheckWhole(state); kept.ok() && !whole.ok() && wanted.has_ordered_listeners) {
+      kept = errors::PreconditionFailed(absl::StrCat("topic '", wanted.name, "' has ordered listeners, and their backlog is not known: ", whole.message(),
+                                                     ". Ask a registry while all shards serve, or use `fulmarctl topic update --force`"));
     }
-    if (request->force() || !broker::SpreadsKeysAnew(*found, *wanted)) return ChangeTopic(reply, *std::move(wanted), response);
-    view_.DescribeTopic(found->name, [this, reply, response, wanted = *wanted](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) {
-      // A shard that does not answer holds up no change of a topic.
-      if (absl::Status kept = broker::CheckKeysKeepTheirOrder(wanted.name, state.ok() ? state->behind_in_order() : ""); !kept.ok()) return Fail(reply, kept);
-      ChangeTopic(reply, wanted, response);
-    });
+    if (is_checked && !kept.ok()) return Fail(reply, kept);
+    if (is_placed_anew && (kept.ok() || index::HasMessageGroups(wanted.type))) wanted.shards.clear();
+    ChangeTopic(reply, wanted, response);
   });
 }
 
@@ -219,11 +230,11 @@ void AdminHandler::ChangeTopic(common::UnaryCall* reply, index::TopicDefinition 
 
 void AdminHandler::Redefine(common::UnaryCall* reply, const admin::v1::UpdateTopicRequest& request, const index::TopicDefinition& now,
                             const index::TopicDefinition& wanted, admin::v1::UpdateTopicResponse* response) {
-  const auto update = [this, reply, response, wanted] { ChangeTopic(reply, wanted, response); };
+  const auto update = [this, reply, request, now, wanted, response] { ChangeInOrder(reply, request, now, wanted, response); };
   if (now.type == index::TopicType::kLite) return update();  // The store says why it refuses.
   // A mixed topic takes nearly everything, and what it has is delivered whatever its type is. So it can become what it should have been from the start.
   if (now.type == index::TopicType::kMixed && wanted.type != index::TopicType::kLite && wanted.queues == now.queues) return update();
-  view_.DescribeTopic(now.name, [this, reply, now, wanted, update, force = request.force()](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) {
+  view_.DescribeTopic(now.name, [this, reply, response, now, wanted, update, force = request.force()](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) {
     if (!state.ok()) return reply->Finish(ToGrpc(state.status()));
     const bool used = state->messages_in() > 0 ||
                       std::any_of(state->queues().begin(), state->queues().end(), [](const admin::v1::QueueState& queue) { return queue.next_offset() > 0; });
@@ -238,9 +249,9 @@ void AdminHandler::Redefine(common::UnaryCall* reply, const admin::v1::UpdateTop
     // The store lets the queues of message groups grow with a change of the type only.
     index::TopicDefinition between = now;
     between.type = index::TopicType::kNormal;
-    definitions_.UpdateTopic(between, [reply, update](const absl::StatusOr<index::TopicDefinition>& changed) {
+    definitions_.UpdateTopic(between, [this, reply, response, wanted](const absl::StatusOr<index::TopicDefinition>& changed) {
       if (!changed.ok()) return reply->Finish(ToGrpc(changed.status()));
-      update();
+      ChangeTopic(reply, wanted, response);
     });
   });
 }

@@ -127,6 +127,9 @@ class AdminHandler final : public common::RpcService {
   // Learns from a preview where the letters go, and sends only those for which the caller has the right.
   void RedriveAsAllowed(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
   void Retry(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
+  // Refuses a change that would let new messages overtake a backlog, unless it is forced.
+  void ChangeInOrder(common::UnaryCall* reply, const admin::v1::UpdateTopicRequest& request, const index::TopicDefinition& now,
+                     index::TopicDefinition wanted, admin::v1::UpdateTopicResponse* response);
   void ChangeTopic(common::UnaryCall* reply, index::TopicDefinition wanted, admin::v1::UpdateTopicResponse* response);
   // `wanted` changes what is tied to the messages of a topic: its type, or the queues in which its message groups are at home.
   void Redefine(common::UnaryCall* reply, const admin::v1::UpdateTopicRequest& request, const index::TopicDefinition& now, const index::TopicDefinition& wanted,

@@ -89,14 +89,15 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
       std::string copy = std::exchange(*result.mutable_copy(), {});
       if (copy.empty()) continue;
       const std::optional<index::TopicDefinition> topic = view_.table_.FindTopic(result.topic());
-      if (!topic || topic->shards.empty()) {
+      if (!topic || index::ShardsForSends(*topic).empty()) {
         result.set_error(
             how_.is_redrive ? "its topic was deleted; create it again, name another one with --to, or use `dlq dismiss`"
                             : absl::StrCat("topic '", result.topic(), "' does not exist; use `dlq redrive --to`"));
       } else if (how_.is_preview || !failure_.ok()) {
         Note(result);
       } else {
-        return Forward(result, how_.is_redrive ? index::HomeOf(*topic, 0) : topic->shards.front(), std::move(copy));
+        return Forward(result, how_.is_redrive ? index::HomeOf(*topic, 0) : index::ShardsForSends(*topic).front(),
+                       std::move(copy));
       }
     }
     Finish();

@@ -55,6 +55,7 @@ fulmar_library(fulmar_broker HOT
     groups/takers.cc
     held/timers.cc
     delivery/topic_moves.cc
+    delivery/new_queues.cc
     merging/twin_settings.cc
     api/trace.cc
     api/traffic.cc

@@ -144,8 +144,10 @@ void ShardImpl::LockQueues(ClientRef client, std::string group, std::vector<Queu
       if (!found.ok()) return std::move(done)(found.status());
       std::vector<QueueName> locked;
       for (QueueName& queue : queues) {
-        if (CheckReader(queue.topic, (*found)->definition.name).ok() && member_queues_.Lock(**found, queue, client))
-          locked.push_back(std::move(queue));
+        if (!CheckReader(queue.topic, (*found)->definition.name).ok() || !member_queues_.Lock(**found, queue, client))
+          continue;
+        moves_.OnLock(*context_.state.FindTopic(queue.topic));
+        locked.push_back(std::move(queue));
       }
       member_queues_.WhenKept([locked = std::move(locked), done = std::move(done)](const absl::Status& kept) mutable {
         if (!kept.ok()) return std::move(done)(kept);

@@ -479,15 +479,13 @@ class ShardInspector final : public Inspector {
     return absl::OkStatus();
   }
 
-  // A reset also moves the channels that nobody subscribes to. Only the number of their messages is known.
+  // A reset also moves the channels that nobody subscribes to.
   void AddUnread(const Queue& queue, const ChannelQueue& progress, QueueMove& move) {
-    const int64_t unread = progress.counts().ended[index::Outcome::kUnread];
-    if (unread <= 0) return;
-    const int64_t skipped = std::clamp<int64_t>(move.to - progress.floor() - move.skipped, 0, unread);
-    move.skipped += skipped;
-    move.again = std::max<int64_t>(0, move.again - (unread - skipped));
-    move.approximate = true;
-    move.from = std::min(move.from, progress.floor());
+    const ChannelQueue::Unread unread = progress.UnreadAround(move.to);
+    move.skipped += move.skipped_unread = unread.below;
+    move.again = std::max<int64_t>(0, move.again - unread.from_there);
+    move.approximate |= !unread.is_exact;
+    move.from = std::min(move.from, unread.first);
     move.way_back = store_times_.At(queue, move.from).value_or(context_.env.clock.Now());
   }
 

@@ -166,7 +166,7 @@ void ShardImpl::DescribeTopic(std::string name, Done<TopicState> done) {
       TopicState state;
       if (phase_ == Phase::kServing) {
         state.waits_for = moves_.WaitsFor(topic);
-        state.behind_in_order = member_queues_.BehindInOrder(topic);
+        member_queues_.DescribeBacklogInOrder(topic, state);
         state.retention.removed_early = duties_->topic_retention.RemovedEarly(topic);
       }
       TopicRetention::Describe(context_, topic, state);

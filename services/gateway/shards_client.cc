@@ -26,7 +26,7 @@ absl::StatusOr<ShardsClient::Leader> ShardsClient::Find(const CallTarget& target
         if (found.ok() && found->shard != last_choice) return found;
       }
       const std::vector<std::string> all;
-      return FindInTurn(target.topic, topic ? topic->shards : all, last_choice, lane);
+      return FindInTurn(target.topic, topic ? index::ShardsForSends(*topic) : all, last_choice, lane);
     }
   }
   const std::optional<registry::BrokerView> leader = table_.LeaderOf(shard);
@@ -68,7 +68,7 @@ std::vector<std::string> ShardsClient::NamesOfHolders(const std::string& topic) 
 std::vector<std::string> ShardsClient::ChoicesOf(const std::string& topic) {
   const std::optional<index::TopicDefinition> definition = table_.FindTopic(topic);
   if (!definition || !index::DedupShardOf(*definition).empty()) return {};
-  std::vector<std::string> names = index::HoldersOf(*definition);
+  std::vector<std::string> names = definition->earlier ? definition->earlier->shards : index::HoldersOf(*definition);
   if (!names.empty()) return names;
   for (const Leader& leader : HoldersOf(topic)) names.push_back(leader.shard);
   return names;

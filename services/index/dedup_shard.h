@@ -13,8 +13,8 @@ namespace fulmar::index {
 // Each shard has a window of its own, so a repeat must go where its original went, even while that shard is away. It
 // is the topic's first shard, which stays the same when others are added. A message group goes to its home instead.
 inline std::string_view DedupShardOf(const TopicDefinition& topic) {
-  if (topic.dedup_window <= absl::ZeroDuration() || topic.shards.empty()) return {};
-  return topic.shards.front();
+  if (topic.dedup_window <= absl::ZeroDuration() || ShardsForSends(topic).empty()) return {};
+  return ShardsForSends(topic).front();
 }
 
 }  // namespace fulmar::index

@@ -13,7 +13,7 @@
 namespace fulmar::index {
 namespace {
 
-constexpr uint8_t kTopicFormat = 5;  // 2 to 4 where nothing needs more, so that earlier versions can read it
+constexpr uint8_t kTopicFormat = 6;  // 2 to 5 where nothing needs more, so that earlier versions can read it
 constexpr uint8_t kGroupFormat = 4;
 
 constexpr size_t kMaxTopicName = 127;
@@ -128,7 +128,24 @@ Deleted ReadDeleted(ByteReader& reader) {
 }
 
 // The oldest format that can say all of it.
+void Write(const std::optional<EarlierPlaces>& earlier, ByteWriter& writer) {
+  writer.Varint(earlier ? static_cast<uint64_t>(earlier->queues) : 0);
+  if (!earlier) return;
+  writer.Varint(earlier->shards.size());
+  for (const std::string& shard : earlier->shards) writer.String(shard);
+}
+
+std::optional<EarlierPlaces> ReadEarlierPlaces(ByteReader& reader) {
+  const uint64_t queues = reader.Varint();
+  if (queues > kMaxQueues) reader.Fail();
+  if (queues == 0 || !reader.ok()) return std::nullopt;
+  EarlierPlaces earlier{.queues = static_cast<int32_t>(queues), .shards = {}};
+  for (size_t left = reader.Count(1); left > 0 && reader.ok(); --left) earlier.shards.emplace_back(reader.String());
+  return earlier;
+}
+
 uint8_t FormatOf(const TopicDefinition& topic) {
+  if (topic.has_broadcasters || topic.has_ordered_listeners) return 6;
   if (topic.deleted) return 5;
   if (topic.retention != Retention() || topic.capacity != Capacity()) return 4;
   return topic.closed.empty() ? 2 : 3;
@@ -182,6 +199,10 @@ const ClosedShard* FindClosed(const TopicDefinition& topic, std::string_view sha
   return found == topic.closed.end() ? nullptr : &*found;
 }
 
+bool GetsSends(const TopicDefinition& topic, std::string_view shard) {
+  return topic.earlier ? std::ranges::count(topic.earlier->shards, shard) > 0 : FindClosed(topic, shard) == nullptr;
+}
+
 std::string HomeOf(const TopicDefinition& topic, uint64_t shard_hash) {
   for (const ClosedShard& closed : topic.closed) {
     if (closed.ends.empty()) return closed.shard;
@@ -216,7 +237,12 @@ std::string Encode(const TopicDefinition& topic) {
   if (format < 4) return bytes;
   Write(topic.retention, writer);
   Write(topic.capacity, writer);
+  if (format >= 6) writer.U8(topic.deleted ? 1 : 0);
   if (topic.deleted) Write(*topic.deleted, writer);
+  if (format < 6) return bytes;
+  writer.U8(topic.has_broadcasters ? 1 : 0);
+  writer.U8(topic.has_ordered_listeners ? 1 : 0);
+  Write(topic.earlier, writer);
   return bytes;
 }
 
@@ -251,8 +277,14 @@ absl::StatusOr<TopicDefinition> DecodeTopic(std::string_view bytes) {
     topic.retention = ReadRetention(reader);
     topic.capacity = ReadCapacity(reader);
   }
-  if (format >= 5) topic.deleted = ReadDeleted(reader);
-  if (topic.queues < 0) reader.Fail();
+  if (format == 5 || (format >= 6 && reader.U8() != 0)) topic.deleted = ReadDeleted(reader);
+  if (format >= 6) {
+    topic.has_broadcasters = reader.U8() != 0;
+    topic.has_ordered_listeners = reader.U8() != 0;
+    topic.earlier = ReadEarlierPlaces(reader);
+    if (topic.earlier && !topic.has_broadcasters) reader.Fail();
+  }
+  if (topic.queues < 0 || QueuesForSends(topic) > topic.queues) reader.Fail();
   if (absl::Status status = reader.Finish("topic definition"); !status.ok()) return status;
   return topic;
 }

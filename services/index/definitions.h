@@ -58,6 +58,13 @@ struct Capacity {
   friend bool operator==(const Capacity&, const Capacity&) = default;
 };
 
+// The queues and shards that a topic had before it got new ones. Its sends still go there, so that readers find a new queue while it is empty.
+struct EarlierPlaces {
+  int32_t queues = 0;
+  std::vector<std::string> shards;
+  friend bool operator==(const EarlierPlaces&, const EarlierPlaces&) = default;
+};
+
 // What a topic or group has while it is deleted and can still come back (deleted.h).
 struct Deleted {
   std::string name;           // that it had
@@ -89,6 +96,10 @@ struct TopicDefinition {
   Retention retention;
   Capacity capacity;
   std::optional<Deleted> deleted = {};  // format 5
+  // Since format 6, which is written only for a topic that has had one of these kinds of classic readers.
+  bool has_broadcasters = false;              // They begin each new queue at its end.
+  bool has_ordered_listeners = false;         // They lock its queues, so their producers may choose one for each key.
+  std::optional<EarlierPlaces> earlier = {};  // Only a topic with broadcasters has them, and only for a while.
   friend bool operator==(const TopicDefinition&, const TopicDefinition&) = default;
 };
 // Whether its messages may have a message group. These have a home: they stay on one shard, and in one of its queues.
@@ -99,6 +110,11 @@ bool IsHeldBy(const TopicDefinition& topic, std::string_view shard);
 std::vector<std::string> HoldersOf(const TopicDefinition& topic);
 // As in `closed`; null when the shard is not there.
 const ClosedShard* FindClosed(const TopicDefinition& topic, std::string_view shard);
+// Where routes and shards put new messages.
+inline int32_t QueuesForSends(const TopicDefinition& topic) { return topic.earlier ? topic.earlier->queues : topic.queues; }
+inline const std::vector<std::string>& ShardsForSends(const TopicDefinition& topic) { return topic.earlier ? topic.earlier->shards : topic.shards; }
+// The same for one of its holders.
+bool GetsSends(const TopicDefinition& topic, std::string_view shard);
 // The shard that takes the messages of a message group. While a topic moves that is the old one until it has closed, so that the order is never in two
 // places. `shard_hash` chooses where older definitions name several. Empty: any.
 std::string HomeOf(const TopicDefinition& topic, uint64_t shard_hash);

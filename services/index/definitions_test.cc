@@ -82,6 +82,20 @@ TEST(TopicDefinitionTest, OnlyATopicWithLimitsOfItsOwnNeedsFormat4) {
   EXPECT_EQ(DecodeTopic(Encode(topic)).value(), topic);
 }
 
+TEST(TopicDefinitionTest, OnlyATopicWithBroadcastersNeedsFormat6) {
+  TopicDefinition topic = SomeTopic();
+  const std::string before = absl::BytesToHexString(Encode(topic).substr(1)) + "00" "0000000000" "000001";
+  topic.has_broadcasters = true;
+  EXPECT_EQ(absl::BytesToHexString(Encode(topic)), "06" + before + "00" "0100" "00");
+  topic.earlier = {.queues = 1, .shards = {"a"}};
+  EXPECT_EQ(absl::BytesToHexString(Encode(topic)), "06" + before + "00" "0100" "01" "01" "0161");
+  topic.has_ordered_listeners = true;
+  topic.deleted = {.name = "t", .time = absl::UnixEpoch(), .until = absl::UnixEpoch()};
+  EXPECT_EQ(DecodeTopic(Encode(topic)).value(), topic);
+  topic.earlier->queues = topic.queues + 1;
+  EXPECT_TRUE(absl::IsDataLoss(DecodeTopic(Encode(topic)).status()));
+}
+
 // While the old shard still takes messages, those of a message group go there.
 TEST(TopicDefinitionTest, MessageGroupsMoveWhenTheOldShardHasClosed) {
   TopicDefinition topic = {.name = "t", .type = TopicType::kFifo, .shards = {"b"}, .closed = {{.shard = "a", .ends = {}}}};

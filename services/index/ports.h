@@ -84,11 +84,15 @@ struct HolderReport {
     kClosed = 2,  // it takes no messages of the topic any more: `ends` as in ClosedShard
     kLeaves = 3,  // nor has it any
     kConsumed = 4,  // nor has it any that a group which consumes the topic there wants; it leaves when the shard is drained
+    kHasBroadcasters = 5,  // a classic BROADCASTING consumer reads the topic there
+    kReadersKnow = 6,      // all readers have had the time to find the queues that the topic has in `version`
+    kHasOrderedListeners = 7,  // a classic consumer locks its queues there
   };
   std::string shard;
   uint32_t topic_id = 0;
   What what = What::kHolds;
   std::vector<int64_t> ends;
+  uint64_t version = 0;
 };
 
 struct Definitions {

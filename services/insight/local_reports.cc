@@ -68,6 +68,7 @@ v1::QueueMove MoveProto(const std::string& shard, const Inspector::QueueMove& mo
   out.set_to(move.to);
   out.set_again(move.again);
   out.set_skipped(move.skipped);
+  out.set_skipped_unread(move.skipped_unread);
   out.set_approximate(move.approximate);
   *out.mutable_way_back() = v2edge::ToProto(move.way_back);
   return out;

@@ -339,6 +339,7 @@ void OffsetClient::ReportHolder(index::HolderReport report, index::Done<TopicDef
   request.set_topic_id(report.topic_id);
   request.set_what(static_cast<v1::ReportHolderRequest::What>(report.what));  // same numbers
   for (const int64_t end : report.ends) request.add_ends(end);
+  request.set_version(report.version);
   calls_->Unary<v1::ReportHolderRequest, v1::ReportHolderResponse>("ReportHolder", request, TopicInto<v1::ReportHolderResponse>(std::move(done)));
 }
 void OffsetClient::DrainShard(std::string shard, bool drain, index::DoneStatus done) {

@@ -204,6 +204,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   std::string RowsOf(const index::ShardLog& shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   std::string RowsOfHolder(const std::string& shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   std::optional<Term> ProjectedClaim(const std::string& rows) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  // True once all shards of the topic have said that readers know its queues.
+  bool CountReadersKnow(const index::TopicDefinition& topic, const std::string& shard) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // Whether the shard's leader has missed several of its calls.
   bool IsSilent(const std::string& shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // Whether nobody but the claimant can have the shard now.
@@ -349,6 +351,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
     int on_their_way = 0;
   };
   absl::btree_map<std::string, PendingClaim> pending_claims_ ABSL_GUARDED_BY(common::kShardThread);
+  // The version for which a shard has said so, by topic id and shard. Shards repeat it, so a new leader needs no copy.
+  absl::btree_map<uint32_t, absl::btree_map<std::string, uint64_t>> known_to_readers_ ABSL_GUARDED_BY(common::kShardThread);
   absl::btree_map<std::string, ShardHolder> holders_ ABSL_GUARDED_BY(common::kShardThread);  // by shard; as heard since this replica leads
   uint64_t leadership_ ABSL_GUARDED_BY(common::kShardThread) = 0;                             // drawn for each
   absl::Duration leads_since_ ABSL_GUARDED_BY(common::kShardThread);

@@ -44,6 +44,13 @@ absl::Status CheckFormatHasChannels(uint32_t format_version) {
   return absl::FailedPreconditionError("lite topics and --channels need format version 3: upgrade all processes of the cluster, and run `fulmarctl cluster finalize`");
 }
 
+std::optional<index::EarlierPlaces> EarlierPlacesAfter(const TopicDefinition& now, const TopicDefinition& topic) {
+  const auto is_new = [&now](const std::string& shard) { return std::ranges::count(now.shards, shard) == 0; };
+  const bool gets_queues = topic.queues > now.queues || std::ranges::any_of(topic.shards, is_new);
+  if (now.earlier || !now.has_broadcasters || !gets_queues) return now.earlier;
+  return index::EarlierPlaces{.queues = now.queues, .shards = now.shards};
+}
+
 absl::Status CheckChannelsKeepQueues(const TopicDefinition& now, const TopicDefinition& topic) {
   if (now.type != index::TopicType::kLite && topic.type != index::TopicType::kLite) return absl::OkStatus();
   // A client that came first has created it as mixed. AdminHandler has seen that it is empty.
@@ -210,6 +217,8 @@ PlanResult OffsetCore::PlanEnsureTopic(TopicDefinition topic, size_t max, Defini
   }
   topic.closed.clear();
   topic.deleted.reset();
+  topic.has_broadcasters = topic.has_ordered_listeners = false;
+  topic.earlier.reset();
   FULMAR_RETURN_IF_ERROR(CheckShards(topic, /*now=*/{}));
   topic.topic_id = NewTopicId(counters.next_topic_id++);
   if (topic.shards.empty()) {
@@ -256,6 +265,9 @@ PlanResult OffsetCore::PlanUpdateTopic(TopicDefinition topic, DefinitionCounters
   topic.deleted.reset();
   FULMAR_RETURN_IF_ERROR(CheckShards(topic, now->shards));
   FULMAR_RETURN_IF_ERROR(Move(*now, topic));
+  topic.has_broadcasters = now->has_broadcasters;
+  topic.has_ordered_listeners = now->has_ordered_listeners;
+  topic.earlier = EarlierPlacesAfter(*now, topic);
   topic.version = now->version;
   topic.created = now->created;
   if (topic == *now) return std::nullopt;

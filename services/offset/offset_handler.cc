@@ -277,13 +277,14 @@ void OffsetHandler::UpdateTopic(common::UnaryCall* call, const v1::UpdateTopicRe
 
 void OffsetHandler::ReportHolder(common::UnaryCall* call, const v1::ReportHolderRequest* request, v1::ReportHolderResponse* response) {
   using What = index::HolderReport::What;
-  if (request->what() < v1::ReportHolderRequest::WHAT_HOLDS || request->what() > v1::ReportHolderRequest::WHAT_CONSUMED) {
+  if (request->what() < v1::ReportHolderRequest::WHAT_HOLDS || request->what() > v1::ReportHolderRequest::WHAT_HAS_ORDERED_LISTENERS) {
     return FinishWith(call)(absl::InvalidArgumentError(absl::StrCat("a report of kind ", static_cast<int>(request->what()))));
   }
   definitions_.ReportHolder({.shard = request->shard(),
                              .topic_id = request->topic_id(),
                              .what = static_cast<What>(request->what()),  // same numbers
-                             .ends = {request->ends().begin(), request->ends().end()}},
+                             .ends = {request->ends().begin(), request->ends().end()},
+                             .version = request->version()},
                             FinishWithTopic(call, response));
 }
 

@@ -179,6 +179,14 @@ void OffsetCore::ReportHolder(HolderReport report, index::Done<TopicDefinition> 
   });
 }
 
+bool OffsetCore::CountReadersKnow(const TopicDefinition& topic, const std::string& shard) {
+  auto& versions = known_to_readers_[topic.topic_id];
+  versions[shard] = topic.version;
+  if (!absl::c_all_of(topic.shards, [&](const std::string& one) { return versions[one] == topic.version; })) return false;
+  known_to_readers_.erase(topic.topic_id);
+  return true;
+}
+
 PlanResult OffsetCore::PlanReport(const HolderReport& report, DefinitionCounters& counters) {
   const TopicDefinition* const now = state_.FindTopic(report.topic_id);
   if (now == nullptr || now->deleted) return NoSuchTopic(report.topic_id);
@@ -209,6 +217,15 @@ PlanResult OffsetCore::PlanReport(const HolderReport& report, DefinitionCounters
     case HolderReport::What::kLeaves:
       if (closed == topic.closed.end()) return std::nullopt;
       topic.closed.erase(closed);
+      break;
+    case HolderReport::What::kHasBroadcasters:
+      topic.has_broadcasters = state_.format_version() >= kFormatWithKindsOfReaders;
+      break;
+    case HolderReport::What::kHasOrderedListeners:
+      topic.has_ordered_listeners = state_.format_version() >= kFormatWithKindsOfReaders;
+      break;
+    case HolderReport::What::kReadersKnow:
+      if (topic.earlier && report.version == topic.version && CountReadersKnow(topic, report.shard)) topic.earlier.reset();
       break;
   }
   FULMAR_RETURN_IF_ERROR(index::CheckTopic(topic));

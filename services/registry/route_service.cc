@@ -20,7 +20,7 @@ bool HasDedupAmongShards(const index::TopicDefinition& topic) { return topic.sha
 
 // Where message groups have their homes on several shards, as in topics of early versions, all of these take messages.
 bool TakesSends(const index::TopicDefinition& topic, const std::string& shard) {
-  if (index::FindClosed(topic, shard) != nullptr) return false;
+  if (!index::GetsSends(topic, shard)) return false;
   return !HasDedupAmongShards(topic) || index::HasMessageGroups(topic.type) || shard == index::DedupShardOf(topic);
 }
 
@@ -101,7 +101,7 @@ void RouteService::MakeDeadLetterTopic(const std::string& name, TopicDone done) 
 bool RouteService::IsPassedOn(const index::TopicDefinition& topic, const std::string& shard, const Habits& habits) const {
   if (options_.mode == RouteMode::kGateway || habits.keeps_addresses) return true;
   // Some clients (Go, Rust) send to queues that are for reading only, and nobody but a registry knows where a message group is while its topic moves.
-  if (index::FindClosed(topic, shard) != nullptr || HasDedupAmongShards(topic) || (index::HasMessageGroups(topic.type) && !topic.closed.empty())) return true;
+  if (index::FindClosed(topic, shard) != nullptr || !index::GetsSends(topic, shard) || HasDedupAmongShards(topic) || (index::HasMessageGroups(topic.type) && !topic.closed.empty())) return true;
   // A client learns of a new leader up to 30 s late, when it asks for the route again. Until then it must repeat its sends at another address.
   return (IsBoundToAddress(topic.type) || !habits.avoids_failures) && MayNeedRegistries(topic, shard);
 }

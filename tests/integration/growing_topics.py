@@ -3,9 +3,10 @@
 from classic_consumer import Member
 from classic_groups import fill, topic_with
 from classic_port import SUCCESS
+from classic_producer import Producer
 from classic_tools import Tool
-from harness import case, check, same
-from shards import Shards
+from harness import case, check, same, until
+from shards import MOVE_SECONDS, Shards
 
 CONFLICT = 4
 
@@ -31,7 +32,8 @@ def _(context):
         same(server.json("topic", "update", "t", "--queues", 2)["queues"], 2, "once it has caught up")
         same(Tool(server).set_queues("t", 3), (SUCCESS, ""))
         fill(server, 1)
-        same(server.json("topic", "update", "t", "--queues", 4, "--force")["queues"], 4)
+        forced = server.run_ctl("topic", "update", "t", "--queues", 4, "--force")
+        check(forced.returncode == 0 and "can overtake up to 1 that group g" in forced.stderr, forced)
 
 
 @case("growing topics: a backlog of a group with the order fifo stops more queues and shards, and no other change")
@@ -50,3 +52,85 @@ def _(context):
 
     shards.ctl("receive", "t", "--group", "g", "--ack", "--max", 1, "--wait", "20s")
     shards.ctl("topic", "update", "t", "--queues", 2, "--shards", "a,b")
+
+
+def with_stopped_listener(context, *topic_flags, names="ab"):
+    """Its group has a backlog of three messages on shard a."""
+    shards = Shards(context, *names)
+    shards.ctl("topic", "create", "t", "--queues", 1, *topic_flags)
+    shard, before = shards.brokers["a"], shards.json("topic", "describe", "t")["version"]
+    member = Member(shard, "g", ["t"])
+    until(lambda: member.lock("t", 0), MOVE_SECONDS, "a lock")
+    member.save("t", 0)
+    until(lambda: shards.json("topic", "describe", "t")["version"] > before, MOVE_SECONDS, "the topic knows of it")
+    fill(shard, 3)
+    member.unlock("t", 0)
+    member.leave()
+    return shards
+
+
+@case("growing topics: an ordered listener that is not running stops more queues and shards", gate=True)
+def _(context):
+    shards = with_stopped_listener(context, "--shards", "a")
+
+    check_refused(shards, "--queues", 2)
+    check_refused(shards, "--shards", "a,b")
+
+    forced = shards.registry.run_ctl("topic", "update", "t", "--shards", "a,b", "--force")
+    check("can overtake up to 3" in forced.stderr and "leave its producers paused" in forced.stderr, forced)
+    check("fulmarctl topic update" in Tool(shards.brokers["b"]).set_queues("t", 2)[1], "b cannot see the backlog")
+    same(shards.json("topic", "describe", "t")["queues"], 1)
+
+
+def listener_waits(context, before, *command):
+    shards = with_stopped_listener(context, "--shards", before)
+    a, b = shards.brokers["a"], shards.brokers["b"]
+    shards.ctl(*command)
+    until(lambda: Producer(b).offer("t", b"newer").code == SUCCESS, MOVE_SECONDS, "b takes a message")
+
+    def pull(member):
+        return member.pull("t", 0).messages if member.lock("t", 0) else []
+
+    at_a, at_b, unordered = Member(a, "g", ["t"]), Member(b, "g", ["t"]), Member(b, "other", ["t"])
+    until(lambda: unordered.pull("t", 0).messages, MOVE_SECONDS, "a concurrent listener does not wait")
+    until(lambda: at_b.lock("t", 0), MOVE_SECONDS, "a lock on b")
+    same(pull(at_b), [], "what overtakes the backlog")
+    check_refused(shards, "--shards", "a")
+
+    same(len(until(lambda: pull(at_a), MOVE_SECONDS, "the backlog")), 3)
+    at_a.save("t", 3)
+    same(len(until(lambda: pull(at_b), MOVE_SECONDS, "the newer message")), 1)
+
+
+@case("growing topics: after a drain, an ordered listener finishes the old shard first", gate=True)
+def _(context):
+    listener_waits(context, "a", "shard", "drain", "a", "--no-wait")
+
+
+@case("growing topics: it does the same when the topic stays on one of its shards")
+def _(context):
+    listener_waits(context, "a,b", "topic", "update", "t", "--shards", "b")
+
+
+@case("growing topics: its backlog stops a drain that leaves two shards, and any change while a shard is away")
+def _(context):
+    shards = with_stopped_listener(context, "--shards", "a,b,c", names="abc")
+    drain = ("shard", "drain", "c", "--no-wait")
+    check("can overtake up to 3" in shards.ctl(*drain, status=CONFLICT), "the drain")
+    starting = Member(shards.brokers["a"], "g", ["t"])
+    check_refused(shards, "--shards", "a,b")
+    starting.leave()
+    for command in (drain, ("topic", "update", "t", "--queues", 2)):
+        check("is not known" in shards.brokers["b"].ctl(*command, status=CONFLICT), "another shard's broker")
+
+    shards.brokers["a"].stop()
+
+    check("is not known" in shards.ctl("topic", "update", "t", "--queues", 2, status=CONFLICT), "says why")
+    check("is not known" in shards.ctl(*drain, status=CONFLICT), "says why")
+    shards.ctl(*drain, "--force")
+
+
+@case("growing topics: a mixed topic with such a backlog stays on its shard when it becomes a normal one")
+def _(context):
+    shards = with_stopped_listener(context, "--shards", "a", "--type", "mixed")
+    same(shards.json("topic", "update", "t", "--type", "normal")["shards"], ["a"])

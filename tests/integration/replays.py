@@ -5,10 +5,12 @@ import re
 import time
 
 import classic_consumer as classic
+from channel_operations import fill as fill_channels
 from channel_operations import lags, take, with_topic
 from classic_consumer import Consumer, Member
-from classic_groups import fill, offsets, reset, restart, rows, topic_with
+from classic_groups import MQADMIN_RESET, fill, offsets, reset, restart, rows, topic_with
 from classic_port import SUCCESS
+from classic_tools import Tool
 from harness import case, check, same, until
 from shards import Shards
 
@@ -186,6 +188,65 @@ def _(context):
     take(server, "online", 12)
     until(lambda: server.json("group", "describe", "g")["lag"] == 0, 20, "the group has no lag")
 
-    server.ctl(*RESET, "--time", between, status=CONFLICT)
+    said = server.ctl(*RESET, "--time", between, status=CONFLICT)
 
+    check("repeat 9 messages, but also skip 3 that" in said, said)
     same(lags(server), {"offline": 3, "online": 0})
+
+
+@case("replays: of a channel without a reader, only the messages before the time count as skipped", gate=True)
+def _(context):
+    server = with_topic(context.server(), {"offline": 3, "online": 3}, "--queues=1")
+    between = now()
+    fill_channels(server, {"offline": 3, "online": 2, "late": 4})
+    take(server, "online", 5)
+
+    check("repeat 2 messages, but also skip 3 that" in server.ctl(*RESET, "--time", between, status=CONFLICT), "count")
+    same(server.json(*RESET, "--time", between, "--force")["skipped"], 3)
+
+    [balance] = server.json("group", "describe", "g")["balances"]
+    same((balance["skipped"], balance["offered"]), (3, 17))
+    same(server.json(*RESET, "--time", between)["skipped"], 0, "a replay that only lies before unread messages")
+
+
+@case("replays: a time skips nothing in a channel without a reader either if it has nothing to repeat")
+def _(context):
+    server = with_topic(context.server(), {"offline": 3, "online": 3}, "--queues=1")
+    take(server, "online", 3)
+    check("repeat 0 messages, but also skip 3" in server.ctl(*RESET, "--time", now(), status=CONFLICT), "it refuses")
+
+
+@case("replays: mqadmin cannot skip a channel without a reader")
+def _(context):
+    server = with_topic(context.server(), {"offline": 3, "online": 3}, "--queues=1")
+    take(server, "online", 3)
+
+    def reset_to(seconds):
+        return Tool(server).ask(MQADMIN_RESET, group="g", topic="t", timestamp=str(int(seconds * 1000)), isForce="true")
+
+    check("would skip 3 messages" in reset_to(time.time() + 60)[1], "it refuses")
+    same(reset_to(0), (SUCCESS, ""))
+    take(server, "offline", 3)
+
+
+@case("replays: a deletion and a lower limit say how large the backlog was", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--queues", 1, "--retention-messages", 100)
+    for group in "gab":
+        server.ctl("group", "create", group)
+        server.ctl("subscription", "create", group, "t", "--from", "earliest")
+    fill(server, 5)
+
+    def warnings(*command):
+        done = server.run_ctl(*command)
+        same(done.returncode, 0, done.stderr)
+        return sorted(re.findall(r"group (\w) had not consumed (\d+) messages of topic t", done.stderr))
+
+    same(warnings("subscription", "delete", "a", "t"), [("a", "5")])
+    same(warnings("group", "delete", "b"), [("b", "5")])
+    same(warnings("topic", "update", "t", "--retention-messages", 200), [])
+    for limit in (["--retention-messages", 50], ["--message-ttl", "1h"], ["--retention-time", "1h"]):
+        same(warnings("topic", "update", "t", *limit), [("g", "5")], limit)
+        same(warnings("topic", "update", "t", *limit), [], "the same limit again")
+    same(warnings("topic", "delete", "t"), [("g", "5")])

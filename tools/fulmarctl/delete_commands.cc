@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/status.h"
+#include "tools/fulmarctl/backlogs.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/readers.h"
 
@@ -38,7 +39,10 @@ absl::Status DeleteBy(Method method, Session& session, const DeleteArguments& ar
   Request request;
   request.set_name(arguments.name);
   request.set_purge(arguments.purge);
+  const Backlogs backlogs =
+      arguments.is_group() ? Backlogs::OfGroup(session, arguments.name) : Backlogs::OfTopic(session, arguments.name);
   FULMAR_ASSIGN_OR_RETURN(const auto answer, CallAdmin(session, method, request));
+  backlogs.WarnOfDeletion();
   std::cerr << DeletionWarning(arguments.name, answer.unconfirmed());
   TellFate(arguments, arguments.name, "deleted", json);
   return absl::OkStatus();

@@ -296,7 +296,9 @@ absl::Status CheckReplaySkipsNothing(Session& session, const admin::v1::ResetGro
   const auto preview = CallInsight(session, &InsightStub::PreviewReset, request);
   if (absl::IsUnimplemented(preview.status())) return absl::OkStatus();  // a server of the first release
   if (!preview.ok()) return preview.status();
-  if (preview->again() == 0 || preview->skipped() == 0) return absl::OkStatus();
+  // Nor does one who skips a lag know of the messages that are in none.
+  const bool skips_unread = std::ranges::any_of(preview->queues(), [](const auto& move) { return move.skipped_unread() > 0; });
+  if (!skips_unread && (preview->again() == 0 || preview->skipped() == 0)) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat("this reset would repeat ", preview->again(), " messages, but also skip ", preview->approximate() ? "about " : "",
                                                     preview->skipped(), " that group '", request.group(), "' has not processed yet; nothing was changed. ",
                                                     "To skip none, use --time ", TimeText(TimeOf(preview->way_back())), ", or let the group catch up first. ",
@@ -426,7 +428,7 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
   CLI::Option* time = reset->add_option("--time", reset_arguments->time, "To the first message stored at this time (RFC 3339) or this long ago (2h)");
   CLI::Option* offset = reset->add_option("--offset", reset_arguments->offset, "To this offset in every queue")->check(CLI::NonNegativeNumber);
   reset->add_flag("--dry-run", reset_arguments->dry_run, "Only say how many messages would come again, and how many would be skipped");
-  reset->add_flag("--force", reset_arguments->force, "With --time: go ahead even if the reset both repeats some messages and skips others");
+  reset->add_flag("--force", reset_arguments->force, "With --time: go ahead even if the reset both repeats and skips messages, or skips some in channels without a subscriber");
   to->excludes(time)->excludes(offset);
   time->excludes(offset);
   reset->callback([&invocation, reset_arguments] {

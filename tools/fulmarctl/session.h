@@ -92,6 +92,10 @@ absl::StatusOr<Response> CallAdmin(Session& session,
   return response;
 }
 
+inline double SecondsOf(const google::protobuf::Duration& duration) {
+  return static_cast<double>(duration.seconds()) + duration.nanos() / 1e9;
+}
+
 inline absl::Time TimeOf(const google::protobuf::Timestamp& time) {
   return absl::UnixEpoch() + absl::Seconds(time.seconds()) + absl::Nanoseconds(time.nanos());
 }

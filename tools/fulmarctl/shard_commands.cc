@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/admin/leader_views.h"
 #include "services/common/base/status.h"
+#include "tools/fulmarctl/classic_readers.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/replica_steps.h"
@@ -104,7 +105,7 @@ absl::Status AwaitElection(Session& session, const ShardReplicas& before, uint64
 struct Arguments {
   std::string shard;
   uint64_t id = 0, with = 0;
-  bool learner = false, cancel = false, no_wait = false;
+  bool learner = false, cancel = false, no_wait = false, force = false;
 };
 
 void Told(bool json, const Arguments& arguments, const std::string& what) {
@@ -182,9 +183,7 @@ absl::StatusOr<std::vector<admin::v1::Topic>> TopicsOn(Session& session, const s
 
 // Why the topic is still there.
 std::string WaitsFor(Session& session, const std::string& topic, const std::string& shard) {
-  admin::v1::DescribeTopicRequest request;
-  request.set_name(topic);
-  const auto answer = CallAdmin(session, &AdminService::Stub::DescribeTopic, request);
+  const TopicDescription answer = DescriptionOf(session, topic);
   if (!answer.ok()) return std::string(answer.status().message());
   for (const admin::v1::MovingFrom& moving : answer->moving_from()) {
     if (moving.shard() == shard) return moving.waits_for();
@@ -348,6 +347,10 @@ void WarnOfDeleted(Session& session, const std::string& shard) {
 
 absl::Status Drain(Session& session, const Arguments& arguments, bool json) {
   ShardDrain drain(session, arguments.shard);
+  if (!arguments.cancel) {
+    FULMAR_ASSIGN_OR_RETURN(const std::vector<admin::v1::Topic> topics, TopicsOn(session, arguments.shard));
+    FULMAR_RETURN_IF_ERROR(CheckReadersOfDrain(session, arguments.shard, topics, Forced{arguments.force}));
+  }
   FULMAR_RETURN_IF_ERROR(arguments.cancel ? drain.Cancel() : drain.Begin(/*waits=*/!arguments.no_wait));
   if (!arguments.cancel) WarnOfDeleted(session, arguments.shard);
   if (arguments.cancel || arguments.no_wait) {
@@ -408,6 +411,7 @@ void AddShardCommands(CLI::App& app, Invocation& invocation) {
 
   const auto drained = add("drain", "Empty a shard so that you can remove it: new messages go to the others, and the command waits until everything is consumed", Drain);
   with_shard(drained);
+  drained.first->add_flag("--force", drained.second->force, "Go ahead even if new messages would overtake the backlog of an ordered classic listener");
   drained.first->add_flag("--no-wait", drained.second->no_wait, "Return at once, also if the shard is away. That does not say that it is empty: run the command again without this flag");
   drained.first->add_flag("--cancel", drained.second->cancel, "Use the shard for new topics again. To bring back topics that are leaving, use `topic update --shards`");
 

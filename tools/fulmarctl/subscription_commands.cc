@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/status.h"
+#include "tools/fulmarctl/backlogs.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/readers.h"
@@ -126,7 +127,9 @@ absl::Status DeleteSubscription(Session& session, const SubscriptionArguments& a
   admin::v1::DeleteSubscriptionRequest request;
   request.set_group(arguments.group);
   request.set_topic(arguments.topic);
+  const Backlogs backlogs = Backlogs::OfGroup(session, arguments.group, arguments.topic);
   FULMAR_ASSIGN_OR_RETURN(const auto answer, CallAdmin(session, &AdminService::Stub::DeleteSubscription, request));
+  backlogs.WarnOfDeletion();
   WarnIfUnconfirmed(answer.unconfirmed());
   const ordered_json out = {{"group", arguments.group}, {"topic", arguments.topic}, {"result", "deleted"}};
   std::cout << (json ? out.dump()

@@ -10,6 +10,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "tools/fulmarctl/backlogs.h"
+#include "tools/fulmarctl/classic_readers.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/dedup_warning.h"
 #include "tools/fulmarctl/output.h"
@@ -27,9 +29,6 @@ std::string TypeText(admin::v1::TopicType type) {
 std::string DurabilityText(admin::v1::Durability durability) { return durability == admin::v1::DURABILITY_ASYNC ? "async" : "sync"; }
 std::string ReplicationText(admin::v1::Replication replication) { return replication == admin::v1::REPLICATION_LEADER ? "leader" : "quorum"; }
 
-double SecondsOf(const google::protobuf::Duration& duration) {
-  return static_cast<double>(duration.seconds()) + duration.nanos() / 1e9;
-}
 // Seconds would be hard to read for a day.
 std::string DurationOrNone(const google::protobuf::Duration& duration) {
   const absl::Duration value = absl::Seconds(duration.seconds()) + absl::Nanoseconds(duration.nanos());
@@ -63,7 +62,7 @@ std::string CapacityText(const admin::v1::Capacity& capacity) {
 }
 
 ordered_json ToJson(const admin::v1::Topic& topic) {
-  return {{"name", topic.name()},
+  ordered_json out = {{"name", topic.name()},
           {"id", topic.topic_id()},
           {"version", topic.version()},
           {"type", TypeText(topic.type())},
@@ -84,6 +83,8 @@ ordered_json ToJson(const admin::v1::Topic& topic) {
           {"shards", std::vector<std::string>(topic.shards().begin(), topic.shards().end())},
           {"closedShards", std::vector<std::string>(topic.closed_shards().begin(), topic.closed_shards().end())},
           {"created", TimeText(TimeOf(topic.created()))}};
+  if (topic.awaits_readers()) out["awaitsReaders"] = true;
+  return out;
 }
 
 // Values of `topic create` and `topic update`.
@@ -170,7 +171,7 @@ admin::v1::Topic ToProto(const TopicArguments& arguments) {
   return topic;
 }
 
-// Settings that keep less than they seem to.
+// Settings that do less than they seem to.
 void WarnAboutLimits(const admin::v1::Topic& topic) {
   const admin::v1::Capacity& capacity = topic.capacity();
   const bool limited = capacity.messages() > 0 || capacity.bytes() > 0;
@@ -182,6 +183,10 @@ void WarnAboutLimits(const admin::v1::Topic& topic) {
   if (topic.retention().latest_of_key() && topic.shards_size() + topic.closed_shards_size() > 1) {
     std::cerr << "warning: topic " << topic.name() << " is on several shards, and each keeps its own latest message of a key; a new compacted topic gets one shard\n";
   }
+  if (topic.awaits_readers()) {
+    std::cerr << "note: the new queues of topic " << topic.name() << " take no sends yet, because its BROADCASTING consumers must find them first; "
+              << "that takes twice broker.route_lifetime, by default 70 s\n";
+  }
   if (const std::optional<DedupWarning> dedup = DedupWarningOf(topic)) std::cerr << "warning: " << dedup->what << "; " << dedup->advice << "\n";
 }
 
@@ -190,9 +195,7 @@ absl::Status CheckEndOfCompaction(Session& session, const admin::v1::UpdateTopic
   const admin::v1::Topic& wanted = update.topic();
   const admin::v1::Retention& change = wanted.retention();
   if (!(change.has_latest_of_key() || update.replace()) || change.latest_of_key()) return absl::OkStatus();
-  admin::v1::DescribeTopicRequest request;
-  request.set_name(wanted.name());
-  const auto now = CallAdmin(session, &AdminService::Stub::DescribeTopic, request);
+  const TopicDescription now = DescriptionOf(session, wanted.name());
   if (!now.ok()) return now.status();
   const admin::v1::Retention& retention = now->topic().retention();
   if (!retention.latest_of_key() || SecondsOf(change.has_time() || update.replace() ? change.time() : retention.time()) > 0) return absl::OkStatus();
@@ -225,10 +228,27 @@ void PrintTopic(const admin::v1::Topic& topic, bool json, const std::string& did
             << DurabilityText(topic.durability()) << "\n";
 }
 
+absl::Status UpdateTopic(Session& session, const TopicArguments& arguments, bool json) {
+  admin::v1::UpdateTopicRequest request;
+  *request.mutable_topic() = ToProto(arguments);
+  request.set_replace(arguments.replace);
+  request.set_force(arguments.force);
+  if (absl::Status safe = arguments.force ? absl::OkStatus() : CheckEndOfCompaction(session, request); !safe.ok()) return safe;
+  const admin::v1::Topic& wanted = request.topic();
+  const bool names_places = wanted.queues() > 0 || !wanted.shards().empty();
+  const bool names_limits = request.replace() || wanted.has_message_ttl() || wanted.retention().ByteSizeLong() > 0 || wanted.capacity().ByteSizeLong() > 0;
+  const auto before = names_places ? std::optional(DescriptionOf(session, wanted.name())) : std::nullopt;
+  const auto backlogs = names_limits ? std::optional(Backlogs::OfTopic(session, wanted.name())) : std::nullopt;
+  const auto answer = CallAdmin(session, &AdminService::Stub::UpdateTopic, request);
+  if (!answer.ok()) return answer.status();
+  if (before) WarnOfNewOrder(*before, answer->topic());
+  if (backlogs) backlogs->WarnOfLimits(answer->topic());
+  PrintTopic(answer->topic(), json, "updated");
+  return CheckReplaced(request.replace(), answer->replaced());
+}
+
 absl::Status DescribeTopic(Session& session, const std::string& name, bool json) {
-  admin::v1::DescribeTopicRequest request;
-  request.set_name(name);
-  const auto answer = CallAdmin(session, &AdminService::Stub::DescribeTopic, request);
+  const TopicDescription answer = DescriptionOf(session, name);
   if (!answer.ok()) return answer.status();
   WarnAboutLimits(answer->topic());
   if (json) {
@@ -307,19 +327,9 @@ void AddTopicCommands(CLI::App& app, Invocation& invocation) {
   AddSettings(*update, update_arguments);
   AddReplaceFlag(*update, update_arguments->replace, ", except for the type, the queues and the shards");
   update->add_flag("--force", update_arguments->force,
-                   "Add queues or shards even if an ordered group has a backlog. With --compact off: go ahead even if the server's retention then removes keys at once");
+                   "Change the queues or shards even if an ordered group has a backlog. With --compact off: go ahead even if the server's retention then removes keys at once");
   update->callback([&invocation, update_arguments] {
-    invocation.run = [&invocation, update_arguments](Session& session) -> absl::Status {
-      admin::v1::UpdateTopicRequest request;
-      *request.mutable_topic() = ToProto(*update_arguments);
-      request.set_replace(update_arguments->replace);
-      request.set_force(update_arguments->force);
-      if (absl::Status safe = update_arguments->force ? absl::OkStatus() : CheckEndOfCompaction(session, request); !safe.ok()) return safe;
-      const auto answer = CallAdmin(session, &AdminService::Stub::UpdateTopic, request);
-      if (!answer.ok()) return answer.status();
-      PrintTopic(answer->topic(), invocation.json, "updated");
-      return CheckReplaced(request.replace(), answer->replaced());
-    };
+    invocation.run = [&invocation, update_arguments](Session& session) { return UpdateTopic(session, *update_arguments, invocation.json); };
   });
 
   CLI::App* list = topic->add_subcommand("list", "List the topics");

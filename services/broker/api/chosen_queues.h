@@ -14,20 +14,23 @@
 // key's next message goes to another queue, and overtakes those that still wait in the old one.
 namespace fulmar::broker {
 
-// A topic that leaves a shard is safe, because the others wait until an ordered group has finished that one.
+// It is safe to leave a topic on one shard: a key that was there keeps its queue, and the shard delivers in order only
+// when a group has finished the others. But a shard that the topic had left has the oldest messages itself.
 inline bool SpreadsKeysAnew(const index::TopicDefinition& now, const index::TopicDefinition& wanted) {
-  const auto stays = [&wanted](const std::string& shard) { return std::ranges::count(wanted.shards, shard) > 0; };
-  const bool gets_a_shard = wanted.shards.size() > now.shards.size() && std::ranges::all_of(now.shards, stays);
-  return wanted.queues > now.queues || gets_a_shard;
+  if (wanted.queues > now.queues) return true;
+  if (std::ranges::is_permutation(now.shards, wanted.shards)) return false;
+  if (wanted.shards.size() != 1) return true;
+  return !index::HasMessageGroups(now.type) && index::FindClosed(now, wanted.shards.front()) != nullptr;
 }
 
 // `behind_in_order` is that of TopicState.
 inline absl::Status CheckKeysKeepTheirOrder(std::string_view topic, std::string_view behind_in_order) {
   if (behind_in_order.empty()) return absl::OkStatus();
   return errors::PreconditionFailed(absl::StrCat(
-      "group '", behind_in_order, "' reads the queues of topic '", topic, "' in order, and has a backlog. With more ",
-      "queues, producers choose other ones for their keys, so new messages would overtake it. Let the group catch up ",
-      "first, or use `fulmarctl topic update --force`"));
+      "group '", behind_in_order, "' may read the queues of topic '", topic, "' in order, and has a backlog. When the ",
+      "queues change, producers choose other ones for their keys, so new messages would overtake it. Pause the "
+      "producers ",
+      "and let the group catch up first, or use `fulmarctl topic update --force`"));
 }
 
 }  // namespace fulmar::broker

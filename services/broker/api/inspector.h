@@ -103,6 +103,7 @@ class Inspector {
     std::string topic, client_id;
     int32_t queue = 0;
     int64_t from = 0, to = 0, again = 0, skipped = 0;
+    int64_t skipped_unread = 0;  // those of them in channels without a subscriber
     bool approximate = false;
     absl::Time way_back;
   };

@@ -195,6 +195,7 @@ struct TopicState {
   std::vector<QueueState> queues;
   bool has_message_groups = false;  // in some of its messages here
   std::string behind_in_order;      // one group that reads its queues in order and has a backlog; empty: none does
+  int64_t backlog_in_order = 0;     // of that group
   uint64_t messages_in = 0, bytes_in = 0;
   std::string waits_for;  // of a topic that moves to other shards: why this one still holds it
   RetentionState retention;

@@ -23,7 +23,8 @@ HoldBacks::Verdict HoldBacks::Why(const Call& call) const {
     if (place->start_is_in_doubt()) return {HoldBack::kPredecessor};
     if (place->start_wait.is_waiting()) return {HoldBack::kStart};
   }
-  if ((is_receive || call.kind == Kind::kPullInOrder) && !moves_.MayDeliver(*place))
+  const auto reader = is_receive ? TopicMoves::Reader::kReceiver : TopicMoves::Reader::kListenerInOrder;
+  if ((is_receive || call.kind == Kind::kPullInOrder) && !moves_.MayDeliver(*place, reader))
     return {HoldBack::kEarlierShard, is_receive ? 0 : kLookAgainMs};
   if (is_receive && !place->suspects.empty()) {
     if (const Verdict busy = WhyOfSuspects(*place, call.client_number); !busy.lets_pass()) return busy;

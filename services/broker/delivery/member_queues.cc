@@ -457,17 +457,21 @@ bool MemberQueues::MayNeedOrder(const SubscribedQueue& queue) const {
          locks_.UntilMs(queue.subscription.group_name(), queue.queue.id) > context_.NowMs();
 }
 
-std::string MemberQueues::BehindInOrder(const Topic& topic) {
-  std::string behind;
+void MemberQueues::DescribeBacklogInOrder(const Topic& topic, TopicState& state) {
   consumers_.ForEachOfTopic(topic.definition.topic_id, [&](const Subscription& reader) {
-    if (!behind.empty() || !CountsInBacklog(reader)) return;
+    if (!CountsInBacklog(reader)) return;
     const std::string& group = reader.group_name();
     const auto is_locked = [&](const Queue* queue) { return locks_.UntilMs(group, queue->id) > context_.NowMs(); };
-    const bool is_in_order = reader.group->definition.order == index::DeliveryOrder::kFifo ||
-                             (members_.Has(group) && std::ranges::any_of(topic.queues, is_locked));
-    if (is_in_order && UnconsumedOf(reader) > 0) behind = group;
+    // A listener that is stopped or has only just started holds no lock.
+    const bool may_lock = topic.definition.has_ordered_listeners
+                              ? members_.Has(group) || clients_.MembersOf(group).empty()
+                              : members_.Has(group) && std::ranges::any_of(topic.queues, is_locked);
+    if (!may_lock && reader.group->definition.order != index::DeliveryOrder::kFifo) return;
+    const int64_t backlog = UnconsumedOf(reader);
+    if (backlog <= state.backlog_in_order) return;
+    state.behind_in_order = group;
+    state.backlog_in_order = backlog;
   });
-  return behind;
 }
 
 bool MemberQueues::Lock(Group& group, const QueueName& name, const ClientRef& client) {

@@ -82,8 +82,8 @@ class MemberQueues {
   std::optional<Borrower> BorrowerOf(const SubscribedQueue& queue) const;
   // Ordered listeners lock their queues. The locks of a broadcast group are not kept, so all its clients count.
   bool MayNeedOrder(const SubscribedQueue& queue) const;
-  // As in TopicState: a group with locked queues or with the order fifo.
-  std::string BehindInOrder(const Topic& topic);
+  // Finds the group that is furthest behind among those that read the queues in order, or may do so when they run.
+  void DescribeBacklogInOrder(const Topic& topic, TopicState& state);
 
   // A member that wants only new messages may get no share of a topic's queues. So its heartbeat already sets the
   // start.

@@ -86,6 +86,7 @@ void TopicMoves::Stop() {
   held_at_ = {-1};
   look_from_ = 0;
   groups_.Stop();
+  new_queues_.Stop();
   if (timer_ != 0) context_.env.shard.Cancel(std::exchange(timer_, 0));
 }
 
@@ -106,6 +107,7 @@ void TopicMoves::OnTopics(const std::vector<std::string>& names) {
 }
 
 void TopicMoves::Watch(const Topic& topic) {
+  new_queues_.Watch(topic);
   if (index::FindClosed(topic.definition, context_.options.name) == nullptr && Differing(topic) == nullptr) return;
   leaving_.try_emplace(topic.definition.topic_id, Leaving{.next = context_.env.clock.Steady() + context_.options.route_lifetime, .told = {}});
   LookAfter(kInAMoment);
@@ -148,8 +150,10 @@ void TopicMoves::Look() {
 
 absl::Duration TopicMoves::Step(Topic& topic, const ClosedShard& own, Leaving& leaving) {
   if (leaving.asking) return kInAMoment;
+  // Routes still send producers here.
+  if (own.ends.empty() && topic.definition.earlier) leaving.next = context_.env.clock.Steady() + context_.options.route_lifetime + kLookPeriod;
   const absl::Duration left = leaving.next - context_.env.clock.Steady();
-  if (own.ends.empty()) return left > absl::ZeroDuration() ? left : Close(topic, leaving);
+  if (own.ends.empty()) return left > absl::ZeroDuration() ? std::min(left, kLookPeriod) : Close(topic, leaving);
   // The authority may have only this shard's outdated definition so far. A report would make that newer than those of the others.
   if (left > absl::ZeroDuration() && own.ends == EndsAfterLeaving(topic)) return left;
   KeepProgress(topic, leaving);
@@ -401,7 +405,9 @@ std::string TopicMoves::Newcomers(const Topic& topic) {
   for (const auto& [start, name] : groups.newcomers) {
     const Group* const group = context_.state.FindGroup(name);
     const auto has_some = [&](const Queue* queue) { return consumers_.BeginOf(*group, *queue) < queue->counters.next; };
-    if (group != nullptr && std::any_of(topic.queues.begin(), topic.queues.end(), has_some)) names.push_back(name);
+    bool is_of_broadcasters = false;  // Broadcasters() speaks for those.
+    members_.ForEachOf(name, [&](const GroupMember& member) { is_of_broadcasters |= member.is_broadcast; });
+    if (group != nullptr && !is_of_broadcasters && std::any_of(topic.queues.begin(), topic.queues.end(), has_some)) names.push_back(name);
   }
   if (names.empty()) return groups_.is_current() ? "" : "the groups of this shard are being looked at";
   std::sort(names.begin(), names.end());
@@ -425,10 +431,11 @@ std::string TopicMoves::Unconsumed(const Topic& topic) {
 }
 
 void TopicMoves::OnPull(const PullCommand& pull, const Queue& queue) {
+  const GroupMember* const member = pull.has_queue ? nullptr : members_.Find(pull.group, pull.client.client_id);
+  if (member == nullptr || !member->is_broadcast) return;
+  new_queues_.OnBroadcaster(*context_.state.FindTopic(queue.id.topic_id));
   const auto leaving = leaving_.find(queue.id.topic_id);
-  if (leaving == leaving_.end() || pull.has_queue) return;
-  const GroupMember* const member = members_.Find(pull.group, pull.client.client_id);
-  if (member != nullptr && member->is_broadcast) leaving->second.pulled_from[{pull.group, pull.client.client_id, queue.id.queue}] = pull.offset;
+  if (leaving != leaving_.end()) leaving->second.pulled_from[{pull.group, pull.client.client_id, queue.id.queue}] = pull.offset;
 }
 
 std::string TopicMoves::Broadcasters(const Topic& topic) {
@@ -511,8 +518,7 @@ TopicMoves::HeldOfTopic TopicMoves::ReadHeld(uint32_t topic_id) {
 
 void TopicMoves::OnReset(Subscription& subscription) {
   constexpr absl::Duration kOthersAreResetWithin = absl::Seconds(4);  // a registry asks all at once, and reports a shard that takes 3 s
-  const index::TopicDefinition& topic = subscription.topic->definition;
-  if (!subscription.ordered() || topic.closed.empty() || topic.closed.front().shard == context_.options.name) return;
+  if (!WaitsForEarlierShards(subscription, Reader::kListenerInOrder)) return;
   const int64_t from_ms = context_.NowMs() + absl::ToInt64Milliseconds(kOthersAreResetWithin);
   if (!subscription.move_wait.DistrustUntil(from_ms)) return;
   context_.After(kOthersAreResetWithin + kInAMoment, [this, id = subscription.id] {

@@ -15,6 +15,7 @@
 #include "services/broker/groups/consumers.h"
 #include "services/broker/members/group_members.h"
 #include "services/broker/groups/group_survey.h"
+#include "services/broker/delivery/new_queues.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/base/shard_context.h"
 
@@ -27,7 +28,7 @@ absl::Status CheckTakes(const Topic& topic, std::string_view shard, bool has_gro
 //
 //   away from here   takes messages until clients have new routes ─► takes none ─► the log, then the authority say where its queues end
 //                    ─► gone with the retention, or consumed to the end while the shard is drained ─► the authority says that it has left
-//   here             a group that gets message groups in order gets nothing before it is done with what lies on the shards before this one
+//   here             a group that gets message groups in order, or locks its queues, gets nothing before it is done with what lies on the shards before this one
 //
 // An authority that has lost data can be wrong about what lies here, so a topic never leaves on its word alone:
 //
@@ -53,11 +54,11 @@ class TopicMoves {
   void OnTopics(const std::vector<std::string>& names);
   // Classic broadcast consumers keep their place to themselves. Only their pulls show that they have all of a queue.
   void OnPull(const PullCommand& pull, const Queue& queue);
-  // False while an ordered group may have older messages on the shards before this one. The first shard waits for nobody.
-  bool MayDeliver(const Subscription& subscription) const {
-    const index::TopicDefinition& topic = subscription.topic->definition;
-    return !subscription.ordered() || topic.closed.empty() || topic.closed.front().shard == context_.options.name ||
-           subscription.move_wait.HasCaughtUp(topic.version);
+  void OnLock(const Topic& topic) { new_queues_.OnLock(topic); }
+  // False while a reader that needs an order may have older messages on the shards before this one.
+  enum class Reader { kReceiver, kListenerInOrder };
+  bool MayDeliver(const Subscription& subscription, Reader reader) const {
+    return !WaitsForEarlierShards(subscription, reader) || subscription.move_wait.HasCaughtUp(subscription.topic->definition.version);
   }
   // Asks the offset service whether the group has finished those. `wake` follows.
   void AskAboutEarlierShards(Subscription& subscription);
@@ -84,6 +85,12 @@ class TopicMoves {
     int64_t halves = 0, parked = 0;
     int64_t last_timer_ms = 0;
   };
+  // The first shard waits for nobody.
+  bool WaitsForEarlierShards(const Subscription& subscription, Reader reader) const {
+    const index::TopicDefinition& topic = subscription.topic->definition;
+    if (topic.closed.empty() || topic.closed.front().shard == context_.options.name) return false;
+    return subscription.ordered() || (reader == Reader::kListenerInOrder && topic.has_ordered_listeners);
+  }
   // As AutoCreate::Compare.
   bool Compare(Topic& topic, const index::TopicDefinition& of_authority);
   // The authority's definition, if it is a twin's or does not name this shard. Null otherwise.
@@ -138,6 +145,7 @@ class TopicMoves {
   LogPosition held_at_ = {-1};
   uint32_t look_from_ = 0;     // the topic with which Look() goes on; 0: it begins anew
   absl::Duration next_look_;   // after the last topic
+  NewQueues new_queues_{context_};
   GroupSurvey groups_{context_, consumers_, [this] { LookAfter(absl::ZeroDuration()); }};
 };
 

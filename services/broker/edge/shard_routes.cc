@@ -9,7 +9,7 @@ registry::RouteBroker ShardRoutes::Self(const index::TopicDefinition& topic, con
   return {.name = options_.shard_name,
           .endpoints = repeat ? requested : std::vector<registry::Endpoint>{options_.advertised},
           .queues = topic.queues,
-          .permission = index::FindClosed(topic, options_.shard_name) != nullptr ? registry::Permission::kRead : registry::Permission::kReadWrite};
+          .permission = index::GetsSends(topic, options_.shard_name) ? registry::Permission::kReadWrite : registry::Permission::kRead};
 }
 
 void ShardRoutes::QueryRoute(registry::RouteQuery query, absl::AnyInvocable<void(absl::StatusOr<registry::Route>) &&> done) {

@@ -71,7 +71,7 @@ void HeldEnds::Release(Turn turn, const HeldState& state, Done done) {
   // Asked first, so that what is refused at once takes no offset.
   if (absl::Status status = context_.log->CanAppend(64, log::AppendClass::kUser); !status.ok()) return std::move(done)(ClientError(status));
   const int32_t chosen = context_.state.held().ChoiceOf(turn.id(), state).queue;
-  Queue& queue = *topic->queues[(chosen >= 0 ? static_cast<size_t>(chosen) : topic->next_queue++) % topic->queues.size()];
+  Queue& queue = *topic->queues[(chosen >= 0 ? static_cast<size_t>(chosen) : topic->next_queue++) % topic->open_queues()];
   released.queue = queue.id.queue;
   released.offset = queue.projected++;
   context_.last_store_ms = std::max(context_.last_store_ms, absl::ToUnixMillis(context_.env.clock.Now()));

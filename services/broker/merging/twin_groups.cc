@@ -20,10 +20,9 @@ void AutoCreate::OnGroupDeleted(const index::GroupDefinition& gone) {
   const Group* const group = context_.state.FindGroup(gone.name);
   const absl::Time deleted = index::TimeOfVersion(gone.version);
   const bool is_late = context_.env.clock.Now() > deleted + kRacesWithDeletion;
-  const bool is_in_use =
-      group != nullptr && !group->deleting && group->definition.version <= gone.version &&
-      (IsDeletionOfGroupOutdated(context_, *group, gone.version, names_.follows_since()) ||
-       (is_late && on_outdated_.has_consumed_since(gone.name, deleted)));
+  const bool is_in_use = group != nullptr && !group->deleting && group->definition.version <= gone.version &&
+                         (IsDeletionOfGroupOutdated(context_, *group, gone.version, names_.follows_since()) ||
+                          (is_late && on_outdated_.has_consumed_since(gone.name, deleted)));
   if (!is_in_use) return DeleteGroup(gone);
   deleted_in_use_.insert(gone.name);
   auto decide = [this, gone, term = context_.term](absl::StatusOr<index::GroupDefinition> now) {

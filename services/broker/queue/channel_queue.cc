@@ -242,14 +242,11 @@ void ChannelQueue::Restore(const index::QueueProgress& progress, const RestoreTi
 }
 
 void ChannelQueue::ResetTo(int64_t cursor) {
-  // Nobody knows where the unread messages lie. As many as may be skipped count so, and the others were offered
-  // already.
   index::QueueCounts& counts = tally().counts;
-  const int64_t unread = std::exchange(counts.ended[Outcome::kUnread], 0);
-  const int64_t again =
-      std::max<int64_t>(0, std::min(unread - std::max<int64_t>(0, cursor - floor()), DoneInAll() - cursor));
-  counts.also_offered -= again;
-  counts.ended[Outcome::kSkipped] += unread - again;
+  const Unread unread = UnreadAround(cursor);
+  counts.ended[Outcome::kUnread] -= unread.below + unread.from_there;
+  counts.ended[Outcome::kSkipped] += unread.below;
+  counts.also_offered -= unread.from_there;
 
   OrderedQueue::ResetTo(cursor);
   floor_ = cursor;
@@ -325,6 +322,45 @@ bool ChannelQueue::IsFinished(int64_t offset) const {
 }
 
 int64_t ChannelQueue::floor() const { return std::max(floor_, store_.Kept().begin); }
+
+std::optional<int64_t> ChannelQueue::CountUnread(int64_t from, int64_t end, int64_t& first) const {
+  if (end - from > kPassedAtOnce) return std::nullopt;
+  absl::flat_hash_map<uint64_t, int64_t> unread_from;
+  int64_t unread = 0;
+  const bool was_read = store_.ForEachEntry(from, end, [&](int64_t offset, uint64_t hash) {
+    if (std::ssize(unread_from) > kCountedAtOnce) return;
+    const auto [known, is_new] = unread_from.try_emplace(hash, end);
+    if (is_new) {
+      common::CountVisits(common::kVisitsPerLookUp);
+      const Channel* const channel = FindChannel(hash);
+      if (channel != nullptr && channel->is_open) {
+        if (channel->counted_to != kNone) known->second = channel->counted_to;
+      } else if (const std::optional<std::string> name = store_.NameOf(hash, offset)) {
+        known->second = PositionOf(hash, *name);
+      }
+    }
+    if (offset < known->second) return;
+    ++unread;
+    first = std::min(first, offset);
+  });
+  if (!was_read || std::ssize(unread_from) > kCountedAtOnce) return std::nullopt;
+  return unread;
+}
+
+// The balance also counts the unread messages that the retention has removed. A side that cannot be counted gets them.
+ChannelQueue::Unread ChannelQueue::UnreadAround(int64_t offset) const {
+  const int64_t all = counts().ended[Outcome::kUnread], begin = std::min(floor(), front());
+  const int64_t middle = std::clamp(offset, begin, front());
+  Unread unread{.first = front()};
+  if (all <= 0) return unread;
+  const std::optional<int64_t> below = CountUnread(begin, middle, unread.first);
+  const std::optional<int64_t> from_there = CountUnread(middle, front(), unread.first);
+  unread.below = std::clamp<int64_t>(below.value_or(all - from_there.value_or(0)), 0, std::min(all, middle - begin));
+  unread.from_there = std::min(from_there.value_or(front() - middle), all - unread.below);
+  unread.is_exact = below && from_there;
+  if (!below) unread.first = begin;
+  return unread;
+}
 
 absl::Time ChannelQueue::FirstOpenSince() const {
   if (heads_.empty()) return absl::InfinitePast();

@@ -92,6 +92,13 @@ class ChannelQueue final : public OrderedQueue {
   // Since when the lowest open message has been waiting for a subscriber, at most. It may have been unread for days.
   absl::Time FirstOpenSince() const;
   size_t size() const { return channels_.size(); }
+  // The stored messages that count as unread, on both sides of an offset.
+  struct Unread {
+    int64_t below = 0, from_there = 0;
+    int64_t first = 0;     // None lies below this offset.
+    bool is_exact = true;  // Otherwise there were too many to look at, and `below` may be too high.
+  };
+  Unread UnreadAround(int64_t offset) const;
 
   // ---- OrderedQueue
   // Opens the message's channel, so that a late handle is judged like one of a message group.
@@ -133,6 +140,8 @@ class ChannelQueue final : public OrderedQueue {
   // Its messages count as unread again.
   void DropLine(uint64_t hash, Channel& channel);
   bool IsBusy(uint64_t hash) const;
+  // Nothing if the range has too many messages or channels for one step. It lowers `first` to the first one.
+  std::optional<int64_t> CountUnread(int64_t from, int64_t end, int64_t& first) const;
   int64_t PositionOf(uint64_t hash, const Channel& open) const;
   ChannelRow RowOf(uint64_t hash, const Channel& open);
 

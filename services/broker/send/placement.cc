@@ -85,6 +85,10 @@ absl::Status CheckPlaces(const Topic& topic, const SendCommand& command, const S
     if (command.queue >= choices && topic.definition.type != index::TopicType::kPriority &&
         !GoesToHomeQueue(topic, command, message))
       return NoQueueOfThatNumber(topic, command.queue);
+    // Its message group or origin lets it go to no other queue.
+    if (topic.definition.earlier && QueueOf(topic, command, message).value_or(0) >= topic.definition.earlier->queues)
+      return errors::HaNotAvailable(absl::StrCat("the new queues of topic '", command.topic,
+                                                 "' take no sends yet: BROADCASTING consumers must find them first"));
   }
   return absl::OkStatus();
 }
@@ -97,11 +101,11 @@ bool NeedsHomeShard(const Topic& topic, const SendCommand& command) {
 
 std::optional<int32_t> QueueOf(const Topic& topic, const SendCommand& command, const NewMessage& message) {
   const size_t queues = topic.queues.size();
-  if (topic.definition.type == index::TopicType::kPriority) return PriorityLevel(message.priority, queues);
+  if (topic.definition.type == index::TopicType::kPriority) return PriorityLevel(message.priority, topic.open_queues());
   // Clients of different languages would choose different queues; all messages of a group must lie in one.
   if (GoesToHomeQueue(topic, command, message)) return static_cast<int32_t>(message.group_hash % queues);
   if (command.are_copies) return message.queue;
-  if (command.queue >= 0) return command.queue % static_cast<int32_t>(queues);
+  if (command.queue >= 0) return command.queue % static_cast<int32_t>(topic.open_queues());
   return std::nullopt;
 }
 

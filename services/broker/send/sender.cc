@@ -20,7 +20,7 @@
 namespace fulmar::broker {
 namespace {
 
-Queue& QueueInTurn(Topic& topic) { return *topic.queues[topic.next_queue++ % topic.queues.size()]; }
+Queue& QueueInTurn(Topic& topic) { return *topic.queues[topic.next_queue++ % topic.open_queues()]; }
 
 // Sets the queue of each message. Those that may go anywhere stay together, so that they are one run of offsets.
 [[gnu::flatten]] void ChooseQueues(Topic& topic, SendCommand& command) {

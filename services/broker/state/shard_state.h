@@ -95,6 +95,8 @@ struct Topic {
   uint32_t next_queue = 0;        // round robin of sends
   uint64_t messages_in = 0, bytes_in = 0;
 
+  // The first so many queues take the messages that may go anywhere.
+  size_t open_queues() const { return definition.earlier ? static_cast<size_t>(definition.earlier->queues) : queues.size(); }
   // In its queues.
   int64_t messages() const {
     int64_t sum = 0;

@@ -4,6 +4,8 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
+#include "services/broker/api/inspector.h"
 #include "services/classic/admin/admin_call.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -41,11 +43,32 @@ std::string TableOf(const Core& core, const Queues& queues) {
   return table.Text();
 }
 
-void ResetOffsets(const Core& core, const Call& call, Reply reply) {
-  absl::StatusOr<Reset> reset = ParseReset(call.fields());
-  if (!reset.ok()) return std::move(reply)(ErrorAnswer(reset.status()));
+broker::ResetOffset TargetOf(const Reset& reset) {
+  broker::ResetOffset to;
+  to.policy = reset.time_ms < 0 ? broker::OffsetPolicy::kEnd : broker::OffsetPolicy::kTime;
+  to.time = absl::FromUnixMillis(reset.time_ms);
+  if (reset.queue >= 0) {
+    to.queue = reset.queue;
+    to.offset = reset.offset;
+  }
+  return to;
+}
+
+// These messages are in no lag, and the answer has no place for their number. The reset itself reports other errors.
+absl::Status CheckSkipsNoUnread(broker::Inspector& inspector, const Reset& reset) {
+  const auto moves = inspector.PreviewReset(reset.group, reset.topic, TargetOf(reset));
+  if (!moves.ok()) return absl::OkStatus();
+  int64_t unread = 0;
+  for (const broker::Inspector::QueueMove& move : *moves) unread += move.skipped_unread;
+  if (unread == 0) return absl::OkStatus();
+  return errors::BadRequest(absl::StrCat("this reset would skip ", unread, " messages of topic '", reset.topic,
+                                         "' in channels without a subscriber; nothing was changed. If you want that, "
+                                         "use `fulmarctl group reset-offset --force`"));
+}
+
+void ResetAndAnswer(const Core& core, const Reset& reset, Reply reply) {
   using State = absl::StatusOr<broker::GroupState>;
-  auto answer = [&core, reset = *reset, reply = std::move(reply)](const State& state) mutable {
+  auto answer = [&core, reset, reply = std::move(reply)](const State& state) mutable {
     if (!state.ok()) return std::move(reply)(ErrorAnswer(state.status()));
     Queues queues;
     for (const broker::GroupQueueState& queue : state->queues) {
@@ -56,18 +79,26 @@ void ResetOffsets(const Core& core, const Call& call, Reply reply) {
     std::move(reply)(std::move(done));
   };
   auto look = OnLoop<absl::Status>(
-      core.loop, [&core, group = reset->group, answer = std::move(answer)](const absl::Status& done) mutable {
+      core.loop, [&core, group = reset.group, answer = std::move(answer)](const absl::Status& done) mutable {
         if (!done.ok()) return answer(done);
         core.shard.DescribeGroup(group, OnLoop<State>(core.loop, std::move(answer)));
       });
-  broker::ResetOffset to;
-  to.policy = reset->time_ms < 0 ? broker::OffsetPolicy::kEnd : broker::OffsetPolicy::kTime;
-  to.time = absl::FromUnixMillis(reset->time_ms);
-  if (reset->queue >= 0) {
-    to.queue = reset->queue;
-    to.offset = reset->offset;
-  }
-  core.shard.ResetGroupOffset(reset->group, reset->topic, to, std::move(look));
+  core.shard.ResetGroupOffset(reset.group, reset.topic, TargetOf(reset), std::move(look));
+}
+
+void ResetOffsets(const Core& core, const Call& call, Reply reply) {
+  const absl::StatusOr<Reset> reset = ParseReset(call.fields());
+  if (!reset.ok()) return std::move(reply)(ErrorAnswer(reset.status()));
+  if (reset->queue >= 0 || reset->time_ms < 0) return ResetAndAnswer(core, *reset, std::move(reply));
+  auto go_on = OnLoop<absl::Status>(
+      core.loop, [&core, reset = *reset, reply = std::move(reply)](const absl::Status& safe) mutable {
+        if (!safe.ok()) return std::move(reply)(ErrorAnswer(safe));
+        ResetAndAnswer(core, reset, std::move(reply));
+      });
+  core.shard.Inspect(
+      [reset = *reset, go_on = std::move(go_on)](const absl::StatusOr<broker::Inspector*>& inspector) mutable {
+        std::move(go_on)(inspector.ok() ? CheckSkipsNoUnread(**inspector, reset) : inspector.status());
+      });
 }
 
 }  // namespace

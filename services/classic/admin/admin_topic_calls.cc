@@ -110,16 +110,18 @@ auto AnswerDefinition(const Core& core, Reply reply) {
   });
 }
 
-// A message group has its queue by the number of queues, so that can change only while there is none.
+// A message group has its queue by the number of queues, so that can change only while there is none. A shard sees
+// neither the message groups nor the ordered backlogs of another.
 absl::Status CheckGrowth(const Core& core, const TopicDefinition& known, const DescribedTopic& state) {
   const absl::Status order = broker::CheckKeysKeepTheirOrder(known.name, state.ok() ? state->behind_in_order : "");
-  if (!index::HasMessageGroups(known.type)) return order;
+  const bool may_have_groups = index::HasMessageGroups(known.type);
+  if (!may_have_groups && !known.has_ordered_listeners) return order;
   const std::vector<std::string> holders = index::HoldersOf(known);
   if (holders.size() > 1 || !index::IsHeldBy(known, core.shard_name))
     return errors::BadRequest(absl::StrCat("topic '", known.name, "' is not on shard '", core.shard_name,
                                            "' alone: add its queues with fulmarctl topic update"));
   FULMAR_RETURN_IF_ERROR(state.status());
-  if (!state->has_message_groups) return order;
+  if (!may_have_groups || !state->has_message_groups) return order;
   return errors::BadRequest(
       absl::StrCat("topic '", known.name, "' keeps its ", known.queues,
                    " queues, because messages with a sharding key would lose their order; make another topic"));

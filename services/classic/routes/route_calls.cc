@@ -100,7 +100,8 @@ class Routes {
     }
     for (RouteShard& shard : shards) {
       shard.queues = topic.queues;
-      if (index::FindClosed(topic, shard.name) != nullptr) shard.perm = kReadable;
+      shard.unwritable = topic.queues - index::QueuesForSends(topic);
+      if (!index::GetsSends(topic, shard.name)) shard.perm = kReadable;
     }
     // Tools expect every broker of a route in the list of the cluster.
     if (!asker.session->is_tool()) AddDetour(*asker.session, shards);

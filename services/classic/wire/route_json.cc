@@ -35,7 +35,8 @@ std::string RouteJson(const std::string& cluster, const std::vector<RouteShard>&
     absl::StrAppend(&brokers, comma, R"({"brokerAddrs":{)", Addresses(shard, quoted_ids), R"(},"brokerName":)",
                     Quoted(shard.name), R"(,"cluster":)", Quoted(cluster), R"(,"enableActingMaster":false})");
     absl::StrAppend(&queues, comma, R"({"brokerName":)", Quoted(shard.name), R"(,"perm":)", shard.perm,
-                    R"(,"readQueueNums":)", shard.queues, R"(,"topicSysFlag":0,"writeQueueNums":)", shard.queues, "}");
+                    R"(,"readQueueNums":)", shard.queues, R"(,"topicSysFlag":0,"writeQueueNums":)",
+                    shard.queues - shard.unwritable, "}");
   }
   return absl::StrCat(R"({"brokerDatas":[)", brokers, R"(],"filterServerTable":{},"queueDatas":[)", queues, "]}");
 }

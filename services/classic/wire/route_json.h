@@ -18,6 +18,7 @@ struct RouteShard {
   std::vector<std::pair<int64_t, std::string>> addresses;  // by broker id, HOST:PORT; 0 is the leader
   int32_t perm = kReadable | kWritable;
   int32_t queues = 0;
+  int32_t unwritable = 0;  // So many of its last queues can only be read.
 };
 
 // Old clients want the ids of brokers without quotes, which is no JSON, and others cannot read that.

@@ -13,7 +13,8 @@ inline constexpr uint32_t kFormatWithSubscriptions = 2;   // and with the counts
 inline constexpr uint32_t kFormatWithLastingFilters = 3;  // and with all else that version 0.3.0 adds
 inline constexpr uint32_t kFormatWithUndelete = kFormatWithLastingFilters;
 inline constexpr uint32_t kFormatWithChannels = kFormatWithLastingFilters;
-inline constexpr uint32_t kNewestFormatVersion = kFormatWithLastingFilters;
+inline constexpr uint32_t kFormatWithKindsOfReaders = 4;
+inline constexpr uint32_t kNewestFormatVersion = kFormatWithKindsOfReaders;
 
 // Programs and logs from before format versions say 0.
 inline uint32_t FormatVersionOf(uint32_t said) { return std::max(said, kFirstFormatVersion); }

@@ -242,7 +242,7 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
          "How long the progress of a broadcast group's client is kept after the client is gone.")                                   \
   OPTION(absl::Duration, route_lifetime, absl::Seconds(35), Between(absl::ZeroDuration(), absl::Hours(1)), kRestart,                \
          "How long clients may use an old route; they ask for a new one every 30 s. When a topic moves to another shard, the old "  \
-         "shard still accepts messages for this long.")                                                                             \
+         "shard still accepts messages for this long. New queues wait twice as long for BROADCASTING consumers.")                   \
   OPTION(absl::Duration, progress_flush_interval, absl::Milliseconds(100), Between(absl::ZeroDuration(), absl::Seconds(60)),        \
          kRestart,                                                                                                                  \
          "Acknowledgements are on the disk within this time. After a crash, those of the last interval may be lost, and their "     \
@@ -289,7 +289,7 @@ FULMAR_OPTIONS(BrokerOptions, "broker", "replica log receive delay quota client 
 
 #define OFFSET_OPTIONS(OPTION)                                                                                                  \
   REPLICA_OPTIONS(OPTION, "the offset service")                                                                                 \
-  OPTION(int32_t, first_format_version, 0, Between(0, 3), kRestart,                                                             \
+  OPTION(int32_t, first_format_version, 0, Between(0, 4), kRestart,                                                             \
          "Format version of a new cluster; 0: the newest. With less, older programs can open it until it is finalised.")        \
   OPTION(int64_t, log_segment_bytes, 64_MiB, Between(1_MiB, 2048_MiB), kRestart,                                                \
          "Size at which the log starts a new segment file.")                                                                    \

@@ -201,7 +201,7 @@ void ClassicRegistry::PassMessage(classic::Call call, classic::Reply reply) {
                                                           reply = std::move(reply)](const Found& found) mutable {
         if (!found.ok()) return std::move(reply)(classic::ErrorAnswer(found.status()));
         for (const registry::ShardPlace& place : directory_->Shards(index::HoldersOf(*found))) {
-          if (index::FindClosed(*found, place.name) == nullptr)
+          if (index::GetsSends(*found, place.name))
             return parts_.here().passed.Pass(place.name, std::move(call), std::move(reply));
         }
         std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("no shard of the topic is known here")));

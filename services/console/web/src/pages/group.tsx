@@ -67,7 +67,11 @@ function Actions({ group, figures }: Props) {
       <Remove
         kind="group"
         name={group.name}
-        effect={figures.incomplete ? t.remove.unknownEffect : t.remove.groupEffect(figures.consumers)}
+        effect={
+          figures.incomplete
+            ? t.remove.unknownEffect
+            : t.remove.groupEffect(figures.backlog?.lag ?? 0, figures.consumers)
+        }
       />
     </>
   );

@@ -467,8 +467,8 @@ export const en = {
     kept: "You can bring it back only for a while, by default a day, and not if an upgrade is still to be finalised.",
     topicEffect: (messages: Amount, groups: Amount) =>
       `The topic has ${some(messages, "message")} and ${some(groups, "group")}. Its delayed messages and open transactions go too.`,
-    groupEffect: (consumers: Amount) =>
-      `${some(consumers, "consumer is", "consumers are")} connected. A consumer may create the group anew, and then gets all stored messages again.`,
+    groupEffect: (lag: Amount, consumers: Amount) =>
+      `${some(lag, "message waits", "messages wait")} for the group. ${some(consumers, "consumer is", "consumers are")} connected. A consumer may create the group anew, and then gets all stored messages again.`,
     unknownEffect: "A shard is missing, so the console cannot say how much would be lost.",
     typeName: (name: string) => `Type ${name} to confirm`,
     done: (name: string) => `${name} was deleted.`,

@@ -404,8 +404,8 @@ export const zh: typeof en = {
     kept: "只能在一段时间内恢复（默认一天）；升级尚未最终确认时无法恢复。",
     topicEffect: (messages, groups) =>
       `此主题有 ${count(messages)} 条消息和 ${count(groups)} 个消费者组。其定时消息和未决事务也将一并删除。`,
-    groupEffect: (consumers) =>
-      `当前有 ${count(consumers)} 个消费者在线。消费者可能重新创建此组，并再次收到所有已存储的消息。`,
+    groupEffect: (lag, consumers) =>
+      `有 ${count(lag)} 条消息等待此组消费。当前有 ${count(consumers)} 个消费者在线。消费者可能重新创建此组，并再次收到所有已存储的消息。`,
     unknownEffect: "有分片缺失，无法确定会丢失多少数据。",
     typeName: (name) => `请输入 ${name} 以确认`,
     done: (name) => `已删除 ${name}。`,

@@ -1,0 +1,98 @@
+#include "tools/fulmarctl/backlogs.h"
+
+#include <algorithm>
+#include <iostream>
+#include <optional>
+
+#include "absl/time/clock.h"
+
+namespace fulmar::ctl {
+namespace {
+
+constexpr size_t kNamed = 10;
+
+template <class Response>
+std::optional<Response> Explain(Session& session,
+                                grpc::Status (InsightStub::*method)(grpc::ClientContext*,
+                                                                    const admin::v1::ExplainRequest&, Response*),
+                                const std::string& name) {
+  admin::v1::ExplainRequest request;
+  request.set_name(name);
+  const auto context = session.NewContext();
+  context->set_deadline(absl::ToChronoTime(absl::Now() + absl::Seconds(4)));
+  InsightStub stub(session.channel());
+  Response response;
+  if (!(stub.*method)(context.get(), request, &response).ok()) return std::nullopt;
+  return response;
+}
+
+// A limit of 0 is none.
+template <class Number>
+bool IsLower(Number now, Number before) {
+  return now > 0 && (before == 0 || now < before);
+}
+
+bool KeepsLess(const admin::v1::Topic& now, const admin::v1::Topic& before) {
+  const admin::v1::Retention &kept = now.retention(), &was = before.retention();
+  const admin::v1::Capacity &room = now.capacity(), &had = before.capacity();
+  // Without a time of its own a topic has the server's, which may be shorter.
+  const bool is_shorter =
+      IsLower(SecondsOf(kept.time()), SecondsOf(was.time())) || SecondsOf(kept.time()) < SecondsOf(was.time());
+  const bool drops = room.overflow() >= admin::v1::OVERFLOW_DROP_OLDEST &&
+                     room.overflow() != admin::v1::OVERFLOW_DROP_NEWEST && (room.messages() > 0 || room.bytes() > 0);
+  const bool is_smaller = room.overflow() != had.overflow() || IsLower(room.messages(), had.messages()) ||
+                          IsLower(room.bytes(), had.bytes());
+  return is_shorter || (drops && is_smaller) ||
+         IsLower(SecondsOf(now.message_ttl()), SecondsOf(before.message_ttl())) ||
+         IsLower(kept.messages(), was.messages()) || IsLower(kept.bytes(), was.bytes()) ||
+         SecondsOf(kept.unconsumed()) < SecondsOf(was.unconsumed()) || (kept.latest_of_key() && !was.latest_of_key());
+}
+
+}  // namespace
+
+Backlogs Backlogs::OfTopic(Session& session, const std::string& topic) {
+  Backlogs backlogs;
+  const auto answer = Explain(session, &InsightStub::ExplainTopic, topic);
+  if (!answer) return backlogs;
+  backlogs.readings_.assign(answer->readings().begin(), answer->readings().end());
+  backlogs.topic_ = answer->description().topic();
+  backlogs.is_whole_ = answer->missing().empty();
+  return backlogs;
+}
+
+Backlogs Backlogs::OfGroup(Session& session, const std::string& group, const std::string& topic) {
+  Backlogs backlogs;
+  const auto answer = Explain(session, &InsightStub::ExplainGroup, group);
+  if (!answer) return backlogs;
+  for (const admin::v1::Reading& reading : answer->figures().readings()) {
+    if (topic.empty() || reading.topic() == topic) backlogs.readings_.push_back(reading);
+  }
+  backlogs.is_whole_ = answer->missing().empty();
+  return backlogs;
+}
+
+void Backlogs::WarnOfDeletion() const { Warn(""); }
+
+void Backlogs::WarnOfLimits(const admin::v1::Topic& now) const {
+  if (KeepsLess(now, topic_)) Warn(", and loses those that the new limits remove");
+}
+
+void Backlogs::Warn(const std::string& fate) const {
+  size_t backlogs = 0;
+  int64_t of_others = 0;
+  for (const admin::v1::Reading& reading : readings_) {
+    const int64_t lag = reading.backlog().lag();
+    if (lag == 0) continue;
+    if (++backlogs > kNamed) {
+      of_others += lag;
+      continue;
+    }
+    std::cerr << "warning: group " << reading.group() << " had not consumed " << lag << " messages of topic "
+              << reading.topic() << fate << "\n";
+  }
+  if (backlogs > kNamed)
+    std::cerr << "warning: " << backlogs - kNamed << " more backlogs had " << of_others << " messages together\n";
+  if (!is_whole_) std::cerr << "warning: not all shards have said how many messages were not consumed yet\n";
+}
+
+}  // namespace fulmar::ctl

@@ -1,0 +1,35 @@
+#ifndef FULMAR_TOOLS_FULMARCTL_BACKLOGS_H_
+#define FULMAR_TOOLS_FULMARCTL_BACKLOGS_H_
+
+#include <string>
+#include <vector>
+
+#include "tools/fulmarctl/insight_commands.h"
+#include "tools/fulmarctl/session.h"
+
+namespace fulmar::ctl {
+
+// What groups have not consumed, counted before a command that takes it from them. A cluster that answers slowly is not
+// waited for, because such a command may be the remedy.
+class Backlogs {
+ public:
+  static Backlogs OfTopic(Session& session, const std::string& topic);
+  // An empty `topic` stands for all.
+  static Backlogs OfGroup(Session& session, const std::string& group, const std::string& topic = "");
+
+  // These write to standard error, and nothing if there was no backlog.
+  void WarnOfDeletion() const;
+  // Warns only if the topic keeps less now than when it was counted.
+  void WarnOfLimits(const admin::v1::Topic& now) const;
+
+ private:
+  void Warn(const std::string& fate) const;
+
+  std::vector<admin::v1::Reading> readings_;
+  admin::v1::Topic topic_;
+  bool is_whole_ = false;
+};
+
+}  // namespace fulmar::ctl
+
+#endif  // FULMAR_TOOLS_FULMARCTL_BACKLOGS_H_

@@ -1,0 +1,105 @@
+#include "tools/fulmarctl/classic_readers.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <iostream>
+#include <optional>
+
+#include "absl/strings/str_cat.h"
+#include "services/admin/whole_description.h"
+
+namespace fulmar::ctl {
+namespace {
+
+std::string BacklogAtRisk(const admin::v1::DescribeTopicResponse& topic) {
+  return absl::StrCat("new messages of topic ", topic.topic().name(), " can overtake up to ", topic.backlog_in_order(),
+                      " that group ", topic.behind_in_order(), " may read in order");
+}
+
+std::string UnknownBacklog(const std::string& topic, const absl::Status& why) {
+  return absl::StrCat("new messages of topic ", topic,
+                      " may overtake a backlog that is read in order, which is not known: ", why.message());
+}
+
+bool Has(const google::protobuf::RepeatedPtrField<std::string>& shards, const std::string& shard) {
+  return std::ranges::count(shards, shard) > 0;
+}
+
+// The server refuses by the same rule, in services/broker/api/chosen_queues.h.
+bool SpreadsKeysAnew(const admin::v1::Topic& old, const admin::v1::Topic& now) {
+  if (old.queues() != now.queues()) return true;
+  if (std::ranges::is_permutation(old.shards(), now.shards())) return false;
+  if (now.shards_size() != 1) return true;
+  const bool has_message_groups = now.type() == admin::v1::TOPIC_TYPE_FIFO || now.type() == admin::v1::TOPIC_TYPE_MIXED;
+  return !has_message_groups && Has(old.closed_shards(), now.shards(0));
+}
+
+void WarnOfOldRoutes(const admin::v1::Topic& topic) {
+  if (!topic.has_ordered_listeners()) return;
+  std::cerr << "warning: to keep the order of topic " << topic.name() << ", leave its producers paused until they have "
+            << "the new route. That takes broker.route_lifetime, by default 35 s"
+            << (topic.has_broadcasters() ? ", after its new queues have opened\n" : "\n");
+}
+
+void WarnOfFetchedMessages(const std::string& topic, const TopicDescription& described, const std::string& shard) {
+  std::optional<int64_t> messages;
+  const admin::v1::DescribeTopicResponse state = described.value_or(admin::v1::DescribeTopicResponse());
+  for (const admin::v1::QueueState& queue : state.queues()) {
+    if (queue.shard() == shard) messages = messages.value_or(0) + queue.next_offset() - queue.min_offset();
+  }
+  if (messages == 0) return;
+  std::cerr << "warning: the drain waits only until the BROADCASTING consumers of topic " << topic
+            << " have fetched its " << (messages ? absl::StrCat(*messages, " ") : "") << "messages on " << shard
+            << ". They drop what they have not processed a minute later, so use --cancel if they are behind\n";
+}
+
+}  // namespace
+
+TopicDescription DescriptionOf(Session& session, const std::string& topic) {
+  admin::v1::DescribeTopicRequest request;
+  request.set_name(topic);
+  return CallAdmin(session, &admin::v1::AdminService::Stub::DescribeTopic, request);
+}
+
+void WarnOfNewOrder(const TopicDescription& before, const admin::v1::Topic& now) {
+  if (!before.ok()) return void(std::cerr << "warning: " << UnknownBacklog(now.name(), before.status()) << "\n");
+  const admin::v1::Topic& old = before->topic();
+  if (SpreadsKeysAnew(old, now)) {
+    if (const absl::Status whole = admin::CheckWhole(before); !whole.ok() && now.has_ordered_listeners()) {
+      std::cerr << "warning: " << UnknownBacklog(now.name(), whole) << "\n";
+    } else if (before->backlog_in_order() > 0) {
+      std::cerr << "warning: " << BacklogAtRisk(*before) << "\n";
+    }
+    WarnOfOldRoutes(now);
+  }
+  if (now.has_broadcasters() &&
+      (old.queues() != now.queues() || !std::ranges::is_permutation(old.shards(), now.shards())))
+    std::cerr << "warning: if BROADCASTING consumers read topic " << now.name()
+              << " in order, new messages can overtake their backlog, which only they know\n";
+}
+
+absl::Status CheckReadersOfDrain(Session& session, const std::string& shard,
+                                 const std::vector<admin::v1::Topic>& topics, Forced forced) {
+  for (const admin::v1::Topic& topic : topics) {
+    // Keys wait for the drained shard, but not for each other when they move between two that stay.
+    const bool risks_order = topic.has_ordered_listeners() && topic.shards_size() > 2 && Has(topic.shards(), shard);
+    if (!risks_order && !topic.has_broadcasters()) continue;
+    const TopicDescription described = DescriptionOf(session, topic.name());
+    if (topic.has_broadcasters()) WarnOfFetchedMessages(topic.name(), described, shard);
+    if (!risks_order) continue;
+    const absl::Status whole = admin::CheckWhole(described);
+    if (!whole.ok() || described->backlog_in_order() > 0) {
+      const std::string risk = whole.ok() ? BacklogAtRisk(*described) : UnknownBacklog(topic.name(), whole);
+      const char* const remedy =
+          whole.ok() ? "Pause the producers and let the group catch up" : "Ask a registry while all shards serve";
+      if (forced == Forced::kNo)
+        return absl::FailedPreconditionError(
+            absl::StrCat(shard, " is not drained: ", risk, ". ", remedy, ", or add --force"));
+      std::cerr << "warning: " << risk << "\n";
+    }
+    WarnOfOldRoutes(topic);
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace fulmar::ctl
