@@ -7,7 +7,13 @@ import tomllib
 OFFICIAL = ["java", "go", "node", "python"]
 CLASSIC = ["java-classic", "java-classic-4", "go-classic"]
 LAST_RELEASE = tomllib.loads((pathlib.Path(__file__).parent / "previous/release.toml").read_text())["commit"]
-RELEASED = ["9e0ce7a", "f34cc78", "af129d0", "3762089"]  # the releases with older formats, which upgrades begin with
+RELEASED = [
+    "9e0ce7a",
+    "f34cc78",
+    "af129d0",
+    "3762089",
+    "b80f9d7",
+]  # the releases with older formats, which upgrades begin with
 
 # For each part: a promise, and how the name of a test begins that guards it (a regular expression).
 PROMISES = {

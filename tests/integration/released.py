@@ -1,6 +1,7 @@
 """What released versions stored opens, and what they offered is still there. released/README.md says what the data holds."""
 
 import collections
+import datetime
 import functools
 import json
 import pathlib
@@ -9,11 +10,12 @@ import subprocess
 
 import promises
 from harness import case, check, same
+from wrong_clocks import Clock
 
 RELEASED = pathlib.Path(__file__).resolve().parent / "released"
 # Messages older than retention allows would go at the first look.
 KEEP = ["--broker.retention.time=876000h", "--broker.log.segment_bytes=4MiB", "--offset.log.segment_bytes=4MiB"]
-NEWEST_FORMAT = 3
+NEWEST_FORMAT = 4
 
 
 def unpack(context, version):
@@ -43,6 +45,13 @@ def check_subscriptions(server):
     same(bodies(server.receive("t-subs", "g-settled", 1)), ["sub 2"])
 
 
+def check_channels_and_filters(server):
+    read = ("receive", "t-lite", "--group", "g-lite", "--channel", "ch0", "--max", 8, "--ack", "--wait", "5s")
+    same(bodies(server.json(*read) + server.json(*read[:-1], "1s")), ["lite 4", "lite 6"])
+    [subscription] = server.json("subscription", "list", "--group", "g-filter")
+    same([one["expression"] for one in subscription["filters"] if one["declared"]], ["t2"], "declared filters")
+
+
 def is_since(version, first):
     return promises.RELEASED.index(version) >= promises.RELEASED.index(first)
 
@@ -50,11 +59,14 @@ def is_since(version, first):
 def data_opens(version, finalized, context):
     data = unpack(context, version)
     server = context.server(*KEEP, data=data)
-    same(server.cluster()["formatVersion"], 2 if is_since(version, "3762089") else 1)
+    same(server.cluster()["formatVersion"], 1 + is_since(version, "3762089") + is_since(version, "b80f9d7"))
     if finalized:
         same(server.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": True})
 
     types = {topic["name"]: topic["type"] for topic in server.json("topic", "list")}
+    if is_since(version, "b80f9d7"):
+        check_channels_and_filters(server)
+        del types["t-lite"]
     if is_since(version, "3762089"):
         check_subscriptions(server)
         types = {name: kind for name, kind in types.items() if not re.search("t-subs|g-settled", name)}
@@ -154,6 +166,16 @@ def _(context):
     same(server.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": True})
     same(sorted(bodies(server.receive("t-normal", "g-new", 40))), sorted(f"normal {n}" for n in range(1, 41)))
     check_subscriptions(server)
+
+
+@case("a topic that b80f9d7 has deleted comes back with its progress", gate=True)
+def _(context):
+    a_day_later = datetime.datetime(2027, 1, 4, tzinfo=datetime.UTC) - datetime.datetime.now(datetime.UTC)
+    clock = Clock(context, int(a_day_later.total_seconds()))
+    data = unpack(context, "b80f9d7")
+    server = context.server(*KEEP, "--definitions.keep_deleted=8760h", data=data, environment=clock.environment)
+    server.ctl("topic", "undelete", "t-kept")
+    same(len(server.receive("t-kept", "g-kept", 3)), 3)
 
 
 def everything_is_offered(version, context):
