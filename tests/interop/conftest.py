@@ -56,6 +56,7 @@ def pytest_addoption(parser):
     add("--previous-commit", help="the same, built from this commit by tools/build-released")
     add("--parallel", type=int, help=f"scenarios at once; default: {PARALLEL}, with replicas {PARALLEL_WITH_REPLICAS}")
     add("--years", type=int, default=1, help="in the mode year: so many, with the seeds from --seed on")
+    add("--step", action="append", help="in the mode year: only the steps and emergencies with this name, of those that the seed draws (may be repeated)")
     add("--team", action="append", help="in the mode year: only the team with this name, whatever the seed draws (may be repeated)")
     add("--install-only", action="store_true", help="install the clients and stop")
 
@@ -225,7 +226,8 @@ class Years(Run):
     def case(self, seed, s):
         options = self.options
         again = command_line("tests/interop/run", "--bin", options.bin, "--mode", self.mode, *(["--lang", options.lang] if options.lang else []),
-                             *(["--long"] if options.long else []), *(f"--team={name}" for name in options.team or ()), FULMAR_SEED=seed)
+                             *(["--long"] if options.long else []), *(f"--team={name}" for name in options.team or ()),
+                             *(f"--step={name}" for name in options.step or ()), FULMAR_SEED=seed)
         return dataclasses.replace(super().case(seed, s), again=again, log=self.logs / seed)
 
 

@@ -28,6 +28,7 @@ class Process(launcher.Process):
         self.gid = None  # in a world of its own: what tells its packets apart; its disk is small then, too
         self.wanted = False  # nobody has ended it
         self.number = None  # of a peer: its id
+        self.environment = {}  # from its next start on
 
     def options(self):
         return self.command[2:]
@@ -64,7 +65,7 @@ class Process(launcher.Process):
 
     def start(self):
         self.wanted = True
-        self.spawn(self.command, {"FULMAR_CONSOLE_LISTEN": "none"}, group=self.gid)  # older versions would refuse the key in a file
+        self.spawn(self.command, {"FULMAR_CONSOLE_LISTEN": "none", **self.environment}, group=self.gid)  # older versions would refuse the key in a file
 
     def kill(self):
         self.wanted = False

@@ -98,13 +98,14 @@ class ChannelTeam(Team):
         return super().outstanding(before)
 
     def draw_steps(self, long):
-        return [begin, *self.random.sample(STEPS, len(STEPS) if long else 3)]
+        return [begin, *self.random.sample(STEPS, len(STEPS) if long else 3), *[lose_only_reader] * long]
 
 
 def begin(team):
     limits = ["--retention-time", "1h", "--dedup-window", "2m"]
     team.command("topic", "create", team.topic, "--type", "lite", "--shards", "shard-0", *limits)
-    team.command("group", "create", team.group, "--retry-delays", "1s", "--channels", team.mode)
+    retries = ["--retry-delays", "1s", "--max-attempts", 1000]  # a handover can be slow
+    team.command("group", "create", team.group, *retries, "--channels", team.mode)
     team.want(team.topic, team.reads[team.topic])
     team.traffic.start()
     team.traffic.burst(24)
@@ -128,6 +129,18 @@ def read_old_channels(team):
 def come_back_later(team):
     team.scale(0)
     team.traffic.burst(24)
+    team.scale(team.size)
+
+
+def lose_only_reader(team):
+    """It crashes, and stays away for longer than a client may be silent."""
+    team.scale(0)
+    victim = team.start_member(killable=True)
+    team.catch_up()
+    team.site.kill(victim)
+    team.members.remove(victim)
+    team.pass_time(100)
+    team.await_alarm()
     team.scale(team.size)
 
 

@@ -1,13 +1,10 @@
 """Teams that use the classic Java client in other ways than with a push consumer of a clustering group."""
 
-import contextlib
 import json
 import time
 
 import rocketmq
 from context import check
-from known_limits import known_limit
-from report import LimitMet
 
 from . import steps
 from .simple_team import Poller
@@ -17,6 +14,7 @@ from .traffic import TAGS, Traffic
 LANGUAGE = "java-classic"
 SET_MESSAGE_REQUEST_MODE = 401
 KEPT = ("--retention-time", "1h")
+OPENS_SECONDS = 90  # docs/scaling.md says 70
 
 
 class ClassicTeam(Team):
@@ -88,21 +86,22 @@ def add_queues_under_broadcast(team):
     team.scale(1)
     team.more_queues()
     steps.restart_producer(team)
-    before = team.traffic.next_number
 
-    def reads_too_few_queues():
-        first = team.traffic.next_number
-        team.traffic.burst(2 * team.site.ask("topic", "describe", team.topic)["queues"])
-        team.pass_time(3)
-        return ["the member has not found all queues"] * team.lacks_from(first)
 
-    team.wait(reads_too_few_queues)
-    with (
-        contextlib.suppress(LimitMet),
-        known_limit("A broadcasting consumer misses the start of a new queue", "missing"),
-    ):
-        assert not (missing := team.outstanding(before)), missing
-    team.judge.excused.update(range(team.traffic.take_number()))
+def use_new_queues(team):
+    def awaits_readers():
+        described = team.site.ask("topic", "describe", team.topic)
+        return described.get("awaitsReaders", False)
+
+    began = time.monotonic()
+    while awaits_readers():
+        is_in_time = time.monotonic() < max(began, team.site.back_since) + OPENS_SECONDS
+        check(is_in_time, "the new queues still take no sends")
+        team.pass_time(2)
+    steps.restart_producer(team)
+    team.traffic.burst(48)
+    queues = team.site.ask("topic", "describe", team.topic)["queueStates"]
+    check(all(one["nextOffset"] for one in queues), f"some queues get no messages: {queues}")
 
 
 class BroadcastTeam(ClassicTeam):
@@ -113,7 +112,7 @@ class BroadcastTeam(ClassicTeam):
     usual_steps = (steps.kill_leader,)
 
     def draw_steps(self, long):
-        return [begin_broadcast, *super().draw_steps(long)[1:]]
+        return [begin_broadcast, *super().draw_steps(long)[1:], *[steps.add_shard, use_new_queues] * long]
 
     def start_member(self):
         return super().start_member(broadcast=True)
@@ -126,14 +125,13 @@ class BroadcastTeam(ClassicTeam):
         self.judge.wanted.clear()
         self.scale(0)
 
-    def lacks_from(self, first):
-        self.outstanding(0)
-        return any(one.number >= first and one.number not in self.judge.processed for one in self.judge.owed()[:-2])
-
     def unsettled(self):
         return []
 
     def shows_no_lag(self, why):
+        return False
+
+    def seems_well(self):
         return False
 
 
@@ -148,18 +146,31 @@ class SelectorTraffic(Traffic):
         return True
 
 
-def add_queues_with_backlog(team):
-    """If the command refuses, the team does what it says."""
-    team.command("group", "suspend", team.group)
+def change_with_backlog(team, change):
+    """The members are suspended or stopped. If the command refuses, the team does what it says."""
+    is_stopped = team.random.random() < 0.5
+    team.scale(0) if is_stopped else team.command("group", "suspend", team.group)
     team.traffic.burst(60)
-    if team.more_queues(may_refuse=True) is None:
+    if change() is None:
         team.traffic.stop()
         team.command("group", "resume", team.group)
-        team.wait(lambda: ["the command refuses"] * (team.more_queues(may_refuse=True) is None), pause=2)
+        team.scale(team.size)
+        team.wait(lambda: ["the command refuses"] * (change() is None), pause=2)
     steps.restart_producer(team)
     team.scale(0)
     team.command("group", "resume", team.group)
     team.scale(team.size)
+
+
+def add_queues_with_backlog(team):
+    change_with_backlog(team, lambda: team.more_queues(may_refuse=True))
+
+
+def move_with_backlog(team):
+    if steps.start_second_shard(team.site):
+        team.has_moved = True
+        move = ("topic", "update", team.topic, "--shards", "shard-1")
+        change_with_backlog(team, lambda: team.command(*move, may_refuse=True))
 
 
 class SelectorTeam(ClassicTeam):
@@ -171,6 +182,9 @@ class SelectorTeam(ClassicTeam):
 
     def __init__(self, site, seed):
         super().__init__(site, seed, is_ordered=True)
+
+    def draw_steps(self, long):
+        return super().draw_steps(long) + [move_with_backlog] * long
 
 
 def change_kind_of_client(team):

@@ -13,7 +13,7 @@ RUNNERS = {"command", "offline", "run", "ask"}  # the methods that take the word
 REASONS = {
     "it changes nothing in a cluster": """
         topic list, topic groups, topic top, group list, group top, subscription list, channel list, client list, message get, message find,
-        message trace, ledger get, dlq export, transaction list, cluster check, cluster health, cluster history,
+        message trace, ledger get, dlq export, transaction list, cluster check, cluster history,
         cluster access, doctor, acl show, acl ask, acl explain, acl new-user, support-bundle, completion, config, health,
         backup list, backup verify, check-bucket, self-test, mirror check, mirror status""",
     "it changes only what a server logs": "log-level",
@@ -34,6 +34,18 @@ CONSUMERS = {
     "ordered": '"ordered"',
     "lite pull": "class PullTeam",
     "mixed": "class MixedTeam",
+}
+# For each section of docs/repair.md: the step that follows it, or why there is none.
+EMERGENCIES = {
+    "Commands that change a data folder": "def rebuild_index",
+    "A shard or the offset service does not serve": "def lose_majority",
+    "Replace a node": "def replace_machine",
+    "A full disk": "def fill_disks",
+    "A failing disk": "def fail_writes",
+    "A wrong clock": "def set_clock_ahead",
+    "Rebuild an index": "def rebuild_index",
+    "Mistakes": None,  # a server with a wrong configuration never joins
+    "A topic with two ids": None,  # it needs the programs of 0.2.0
 }
 
 
@@ -79,6 +91,10 @@ class CoverageTest(unittest.TestCase):
     def test_no_reason_is_left_over(self):
         drawn = set().union(*map(drawn_in, sources()))
         self.assertEqual(sorted(excused() - commands_in(self.page) | excused() & drawn), [])
+
+    def test_each_emergency_takes_part(self):
+        self.assertEqual(re.findall(r"^## (.+)$", (DOCS / "repair.md").read_text(), re.MULTILINE), list(EMERGENCIES))
+        self.assertEqual([step for step in EMERGENCIES.values() if step and step not in "".join(sources())], [])
 
     def test_each_kind_of_consumer_takes_part(self):
         table = (DOCS / "promises.md").read_text().partition("| Column | Consumer |\n")[2].partition("\n\n")[0]

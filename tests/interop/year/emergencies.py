@@ -1,7 +1,10 @@
 """What befalls the whole cluster, with the procedures of docs/repair.md. All teams keep their traffic and members."""
 
 import concurrent.futures
+import json
+import pathlib
 import shutil
+import struct
 import subprocess
 import time
 
@@ -9,6 +12,7 @@ import faults
 from context import SECONDS, check, wait_until
 from launcher import free_port
 
+LIBRARIES = pathlib.Path(__file__).resolve().parents[3] / "build/release/bin"
 SMALL_DISK = "128m"
 FREES_SECONDS = 7 * 60  # docs/repair.md promises six minutes
 
@@ -43,6 +47,17 @@ class Operator:
     def start(self, *processes):
         self.cluster.start(processes)
         self.site.await_servers()
+
+    def preload(self, process, library, **variables):
+        process.stop(SECONDS)
+        process.environment = {"LD_PRELOAD": str(LIBRARIES / f"libfulmar_{library}.so"), **variables}
+        self.start(process)
+        process.environment = {}
+
+    def troubles(self):
+        return [
+            one["code"] for one in json.loads(self.site.run("cluster", "status").stdout or "{}").get("troubles", ())
+        ]
 
     def mark(self):
         """Returns each team's first message that may be lost from now on. The one before the next may be under way."""
@@ -85,6 +100,30 @@ def lose_disk(operator):
     victim = operator.any_replica()
     faults.without_its_disk(operator.cluster, victim)
     operator.start(victim)
+
+
+def fail_writes(operator):
+    """The disk of one replica of the first shard answers with errors, until its server is restarted."""
+    victim, trigger = operator.site.leader(), operator.cluster.directory / f"failing-{time.monotonic_ns()}"
+    operator.preload(victim, "failing_sync", FULMAR_FAILING_SYNC=str(trigger), FULMAR_FAILING_SYNC_DIR="/broker/log/")
+    trigger.touch()
+    wait_until(operator.troubles, "the status does not notice a failing disk")
+    victim.kill()
+    operator.start(victim)
+
+
+def set_clock_ahead(operator):
+    """Of one replica, by more than any retention of the year."""
+    victim, clock = operator.any_replica(), operator.cluster.directory / f"clock-{time.monotonic_ns()}"
+    clock.write_bytes(struct.pack("q", 0))
+    operator.preload(victim, "shifted_clock", FULMAR_TEST_CLOCK=str(clock))
+    with open(clock, "r+b", buffering=0) as file:
+        file.write(struct.pack("q", 400 * 86400))
+        wait_until(lambda: "clock_differs" in operator.troubles(), "the status does not name the wrong clock")
+        operator.each_team(lambda team: team.traffic.burst(12))
+        file.seek(0)
+        file.write(struct.pack("q", 0))
+    operator.site.await_servers()
 
 
 def replace_machine(operator):
@@ -169,5 +208,6 @@ def draw(mode, long, has_own_world, random):
     if not long:
         return [random.choice(quick)]
     slow = {"standalone": [restore], "peers": [replace_machine, restore, lose_majority]}.get(mode, [drain_shard])
+    slow += [fail_writes] + [set_clock_ahead] * (mode in ("peers", "replicas"))
     drawn = random.sample(quick + slow, len(quick + slow))
     return drawn + [fill_disks] * (has_own_world and mode in ("standalone", "peers"))

@@ -11,7 +11,7 @@ import itertools
 LOSSES = ("expired", "dropped", "removed", "compacted", "unexplained")
 PARTS = ("acknowledged", "waiting", "filtered", "skipped", "dead", "handedBack", *LOSSES)
 # What `group why` says when it knows no better. The year's listeners never hang, and even slow ones move.
-NO_CAUSES = {"stalled", "too_slow", "behind", "falling_behind", "catching_up", "measuring"}
+NO_CAUSES = {"stalled", "too_slow", "behind", "falling_behind", "catching_up", "measuring", "untracked"}
 STALL_SECONDS = 45  # clients ask for routes and send heartbeats every 30 s
 HIDDEN_SECONDS = 15  # a classic consumer's failure is in no lag while it waits for its retry
 LONGEST_SECONDS = 300  # twice the two minutes for which a filter can hold a group up, and a stall
@@ -30,7 +30,7 @@ class Judge:
     sent: list[Sent] = dataclasses.field(default_factory=list)  # those that the server has acknowledged
     processed: list[int] = dataclasses.field(default_factory=list)  # by listeners that succeeded, in order of time
     wanted: dict[tuple[str, str], int] = dataclasses.field(default_factory=dict)  # topic and tag -> the first number
-    first_allowed: int = 0  # earlier messages belong to a deleted topic, or lie before the group's start
+    forbidden: set[int] = dataclasses.field(default_factory=set)  # of a deleted topic, or before the group's start
     offered: dict[str, int] = dataclasses.field(default_factory=dict)  # by topic, as last seen
     counted_from: int = 0  # the balances may lack earlier messages
     excused: set[int] = dataclasses.field(default_factory=set)  # a command has said that it costs these
@@ -63,7 +63,7 @@ class Judge:
     def broken(self):
         """What no later delivery can put right."""
         complaints = []
-        if strangers := sorted({number for number in self.processed if number < self.first_allowed}):
+        if strangers := sorted(self.forbidden.intersection(self.processed)):
             complaints.append(f"messages from before the names were used again have come: {some(strangers)}")
         if cancelled := sorted(self.cancelled.intersection(self.processed)):
             complaints.append(f"messages that were recalled or rolled back have come: {some(cancelled)}")
@@ -125,15 +125,19 @@ class Stall:
     """Judges one wait for the group, which began at the time `now`."""
 
     def __init__(self, now):
-        self.began = self.explained = self.shown = now
+        self.began = self.explained = self.shown = self.reported = now
         self.left = None
 
-    def verdict(self, now, causes, left=None, is_hidden=False):
+    def verdict(self, now, causes, left=None, is_hidden=False, seems_well=False):
         """Why the wait has been too long, if it has. `causes` are the codes that `group why` gives now.
 
         `left` is what the team still waits for. A group for which that has changed does not stand still.
-        `is_hidden`: it waits for messages, although the lag is 0.
+        `is_hidden`: it waits for messages, although the lag is 0. `seems_well`: `cluster health` has no complaint.
         """
+        if not seems_well or self.left != left:
+            self.reported = now
+        if now - self.reported > STALL_SECONDS:
+            return f"`cluster health` has said for {STALL_SECONDS} s that all is well, and `group why` says {causes}"
         if not is_hidden or self.left != left:
             self.shown = now
         if now - self.shown > HIDDEN_SECONDS:

@@ -47,7 +47,7 @@ class DeliveriesTest(unittest.TestCase):
         self.assertIn("2 has overtaken 1", complaints(judge_of([0, 2, 1, 2, 3])))
 
     def test_a_message_of_an_earlier_group_or_topic_is_found(self):
-        judge = judge_of([2, 3, 1], wanted={("t", "a"): 2}, first_allowed=2)
+        judge = judge_of([2, 3, 1], wanted={("t", "a"): 2}, forbidden={0, 1})
         self.assertIn("used again have come: 1", complaints(judge))
 
     def test_a_message_that_was_taken_back_is_found(self):
@@ -105,6 +105,11 @@ class StallTest(unittest.TestCase):
         stall = Stall(0)
         self.assertIsNone(stall.verdict(10, ["retries"], ["8 wait"], is_hidden=True))
         self.assertIn("has been 0", stall.verdict(11 + HIDDEN_SECONDS, ["retries"], ["8 wait"], is_hidden=True))
+
+    def test_all_is_not_well_while_messages_stand_still(self):
+        stall = Stall(0)
+        self.assertIsNone(stall.verdict(10, ["retries"], ["8 wait"], seems_well=True))
+        self.assertIn("all is well", stall.verdict(11 + STALL_SECONDS, ["retries"], ["8 wait"], seems_well=True))
 
     def test_no_cause_excuses_a_wait_for_ever(self):
         self.assertIn("nothing has helped", Stall(0).verdict(LONGEST_SECONDS + 1, ["waits_for_member"]))

@@ -9,7 +9,7 @@ import time
 import server
 from context import Failure, check
 
-from . import channel_team, classic_teams, emergencies, held_team, remedies, simple_team, steps, worker_team
+from . import cache_team, channel_team, classic_teams, emergencies, held_team, remedies, simple_team, steps, worker_team
 from .shared_site import BROKER_SETTINGS, Site
 from .team import Interrupted, Team
 
@@ -46,8 +46,14 @@ def draw_guests(site, languages, seed, takes_all, is_final):
         site.http_addresses = list(site.cluster.listen_for_http())
         guests += [worker_team.WorkerTeam(site, kind, seed) for kind in some(worker_team.KINDS, "kind of workers")]
     has_java = {"java", "java-classic"} <= set(languages)
-    others = [*classic_teams.KINDS, held_team.HeldTeam, simple_team.SimpleTeam] if has_java else []
+    others = (
+        [*classic_teams.KINDS, held_team.HeldTeam, simple_team.SimpleTeam, cache_team.CacheTeam] if has_java else []
+    )
     return guests + [kind(site, seed) for kind in some(others, "guest")]
+
+
+def chosen(drawn, options):
+    return [step for step in drawn if step.__name__ in (options.step or [step.__name__])]
 
 
 def work(team, its_steps):
@@ -127,8 +133,8 @@ def live(seed, options, languages, pool, folder, clusters, has_own_world):
             cluster.start()
             site.await_servers()
             side_by_side(mode, teams, lambda team: dealt[team.name][:1])
-        side_by_side(mode, teams, lambda team: [*dealt[team.name][1:], steps.catch_up])
-        for emergency in emergencies.draw(mode, options.long, has_own_world, operator.random):
+        side_by_side(mode, teams, lambda team: [*chosen(dealt[team.name][1:], options), steps.catch_up])
+        for emergency in chosen(emergencies.draw(mode, options.long, has_own_world, operator.random), options):
             live_through(mode, operator, emergency)
         side_by_side(mode, teams, lambda _: [steps.end])
     finally:

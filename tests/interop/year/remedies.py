@@ -32,16 +32,16 @@ def settle_by_hand(team):
 
     team.scale(0)
     team.traffic.burst(12, topic, min(team.reads[topic]))
-    acknowledged = take()
-    team.command("ack", topic, acknowledged["receiptHandle"], *own)
-    skipped = take()
-    [held] = team.command("group", "deliveries", team.group, "--held")  # it may be a retry, in another topic
-    place = next(one for one in held if "fulmarctl" in one["clientId"])
-    team.command(
-        "group", "skip", team.group, *(f"--{key}={place[key]}" for key in ("topic", "shard", "queue", "offset"))
-    )
-    team.judge.excused.update(map(number_in, (acknowledged, skipped)))
-    team.command("give-back", topic, take()["receiptHandle"], *own)
+    with team.site.undisturbed():  # a crash would forget the last deliveries
+        acknowledged = take()
+        team.command("ack", topic, acknowledged["receiptHandle"], *own)
+        skipped = take()
+        [held] = team.command("group", "deliveries", team.group, "--held")  # it may be a retry, in another topic
+        place = next(one for one in held if "fulmarctl" in one["clientId"])
+        where = (f"--{key}={place[key]}" for key in ("topic", "shard", "queue", "offset"))
+        team.command("group", "skip", team.group, *where)
+        team.judge.excused.update(map(number_in, (acknowledged, skipped)))
+        team.command("give-back", topic, take()["receiptHandle"], *own)
     take()
     team.command("group", "deliver-now", team.group, "--held")
     team.scale(team.size)
@@ -84,7 +84,7 @@ def by_mistake(team):
     names would repeat old messages, so the ordered ones stop, and so do those that must not get old messages."""
     for topic in team.topics:
         team.command("topic", "update", topic, "--retention-time", "1h")
-    if team.is_ordered or team.judge.first_allowed:
+    if team.is_ordered or team.judge.forbidden:
         team.scale(0)
     yield
     team.judge.recount(team.traffic.take_number())
@@ -124,7 +124,8 @@ def undelete_topic(team):
             team.traffic.burst(24, topic)
         team.command("topic", "undelete", topic, "--id", its_id, "--replace")
         if any(one["name"] == topic and not one.get("keptUntil") for one in team.command("topic", "deleted")[0]):
-            team.command("topic", "merge", topic, "--force")
+            merged = team.site.run("topic", "merge", topic, "--force")
+            check(merged.returncode in (0, steps.NO_SUCH_COMMAND), f"fulmarctl topic merge: {merged.stderr}")
         steps.restart_producer(team)
     for one in team.command("topic", "deleted")[0]:
         if one["name"] == topic:

@@ -42,21 +42,27 @@ class Site:
     def try_once(self, *arguments):
         return launcher.run_ctl(self.cluster.binaries, self.cluster.endpoint, "--output", "json", *arguments)
 
-    def run(self, *arguments):
-        """Runs fulmarctl until a server answers, and returns the finished process."""
+    @contextlib.contextmanager
+    def undisturbed(self):
+        """No other team kills a server meanwhile."""
         with self._turn:
             self._commands += 1
         try:
+            yield
+        finally:
+            with self._turn:
+                self._commands -= 1
+                self._turn.notify_all()
+
+    def run(self, *arguments):
+        """Runs fulmarctl until a server answers, and returns the finished process."""
+        with self.undisturbed():
             deadline = time.monotonic() + SECONDS
             while True:
                 done = self.try_once(*arguments)
                 if done.returncode != UNAVAILABLE or time.monotonic() > deadline:
                     return done
                 time.sleep(0.5)
-        finally:
-            with self._turn:
-                self._commands -= 1
-                self._turn.notify_all()
 
     def ask(self, *arguments):
         """The same for a command that must succeed. Returns its output."""

@@ -11,7 +11,8 @@ from .team import expression
 from .traffic import TAGS
 
 FILTER_SECONDS = 120  # a filter counts for so long after its last member has left
-CANNOT_YET = (2, 4)  # exit codes of fulmarctl 0.2.0, which lacks a command, and of a cluster that is not finalised
+NO_SUCH_COMMAND = 2  # an exit code of an older fulmarctl
+CANNOT_YET = (NO_SUCH_COMMAND, 4)  # the other one is that of a cluster that is not finalised
 
 
 def create_topics(team):
@@ -86,6 +87,7 @@ def drop_topic(team):
     team.roll_out()
     team.command("subscription", "delete", team.group, topic, "--force")
     team.judge.offered.pop(topic, None)
+    team.judge.forbidden -= {one.number for one in team.traffic.sent if one.topic == topic}  # it may begin anew
 
 
 def add_tag(team, topic=None):
@@ -130,6 +132,14 @@ def scale_to_zero(team, seconds=0):
 
 def scale_to_zero_for_long(team):
     scale_to_zero(team, FILTER_SECONDS + 10)
+
+
+def forget_to_start(team):
+    """The members stay away until health says so."""
+    team.scale(0)
+    team.traffic.burst(12)
+    team.await_alarm()
+    team.scale(team.size)
 
 
 def in_a_rush(team, befall):
@@ -202,15 +212,21 @@ def add_queues(team):
     restart_producer(team)
 
 
-def add_shard(team):
-    """Topics with message groups move to the second shard, and the others spread over both."""
-    site = team.site
-    if site.cluster.processes[0].role == "standalone" or team.has_moved:
-        return
+def start_second_shard(site):
+    """Returns whether the cluster can have one."""
+    if site.cluster.processes[0].role == "standalone":
+        return False
     with site.alone():
         if not any(process.name == "shard-1" for process in site.cluster.processes):
             site.cluster.add_shard("shard-1")
             site.await_servers()
+    return True
+
+
+def add_shard(team):
+    """Topics with message groups move to the second shard, and the others spread over both."""
+    if team.has_moved or not start_second_shard(team.site):
+        return
     team.has_moved = True
     for topic in team.topics:
         team.command("topic", "update", topic, "--shards", "shard-1" if team.is_ordered else "shard-0,shard-1")
@@ -300,7 +316,8 @@ def use_names_again(team):
         for topic in team.topics:
             team.command("topic", "delete", topic, "--force")
         create_topics(team)
-    team.judge, team.listeners = Judge(team.traffic.sent, first_allowed=team.traffic.next_number), []
+    team.judge, team.listeners = Judge(team.traffic.sent), []
+    team.judge.forbidden = {one.number for one in team.traffic.sent if deletes_topics or one.topic in team.reads}
     found_group(team, declared=not deletes_topics or team.random.random() < 0.5)
 
 
@@ -321,4 +338,4 @@ QUICK = [
     use_names_again,
 ]
 # These can make a group wait for a minute or two.
-SLOW = [drop_tag_and_wait, scale_to_zero_for_long, kill_server, add_shard, add_shard]
+SLOW = [drop_tag_and_wait, scale_to_zero_for_long, forget_to_start, kill_server, add_shard, add_shard]

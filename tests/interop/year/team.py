@@ -8,7 +8,7 @@ import time
 from agent import PushConsumer
 from context import check
 
-from .judge import Judge, Stall
+from .judge import STALL_SECONDS, Judge, Stall
 from .traffic import TAGS, Traffic, number_of
 
 MEMBERS = 2
@@ -177,7 +177,9 @@ class Team:
         return self.judge.outstanding(before)
 
     def balances(self):
-        balances = self.site.ask("group", "describe", self.group)["balances"]
+        described = self.site.ask("group", "describe", self.group)
+        # In a broadcast group, a client that has gone keeps a balance of its own.
+        balances = [one for one in described["balances"] if one.get("clientId", "") in ("", *described["clients"])]
         if self.has_moved:  # a shard that a topic has left no longer counts its messages
             self.judge.offered.clear()
         wrong = self.judge.miscounted(balances)
@@ -190,6 +192,22 @@ class Team:
     def shows_no_lag(self, why):
         queues = why.get("description", {}).get("queues", [])
         return not why["missing"] and not any(int(queue["lag"]) for queue in queues)
+
+    def health(self):
+        return json.loads(self.site.run("cluster", "health").stdout or "{}")
+
+    def seems_well(self):
+        """What troubles other teams does not count."""
+        health = self.health()
+        return bool(health) and not health["problems"] and self.group not in health["troubledNames"]
+
+    def await_alarm(self):
+        """No member runs, and messages wait. A new leader may give the members some time to come back."""
+        began = time.monotonic()
+        while self.group not in self.health().get("troubledNames", ()):
+            is_in_time = time.monotonic() < max(began, self.site.back_since) + 2 * STALL_SECONDS
+            check(is_in_time, "no member runs and messages wait, but `cluster health` does not name the group")
+            self.pass_time(1)
 
     def catch_up(self, meanwhile=lambda: None):
         """Waits until the listeners have processed all that is owed so far."""
@@ -216,7 +234,8 @@ class Team:
                 causes += ["a server was away"] * bool(why["missing"] or self.site.back_since > asked)
                 asked = time.monotonic()
                 self.note(f"waits, because {left[0]}; causes: {causes}")
-                verdict = stall.verdict(asked, causes, left, is_hidden=is_lag and self.shows_no_lag(why))
+                is_hidden, seems_well = is_lag and self.shows_no_lag(why), is_lag and self.seems_well()
+                verdict = stall.verdict(asked, causes, left, is_hidden, seems_well)
 
     def pass_time(self, seconds):
         if self.site.has_failed.wait(seconds):
