@@ -1,5 +1,6 @@
 #include "services/gateway/classic_client.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -124,6 +125,19 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
   void NoteLeaving(const classic::Frame& request) {
     if (announced_.empty() || announced_.size() > kMaxLeavings) return announced_.clear();
     announced_.push_back(request);
+    if (HasLeftAllGroups()) announced_.clear();
+  }
+
+  // Such a client may keep its connection, but no heartbeat replaces its last one. That would make its groups and
+  // subscriptions again at each new leader, even after they were deleted.
+  bool HasLeftAllGroups() const {
+    const absl::StatusOr<classic::Heartbeat> said = classic::ParseHeartbeat(announced_.front().body.view());
+    if (!said.ok()) return true;
+    return !said->consumer_groups.empty() && std::ranges::all_of(said->consumer_groups, [this](const auto& group) {
+      return std::ranges::any_of(announced_, [&group](const classic::Frame& one) {
+        return one.code == classic::kUnregisterClient && one.fields.Text("consumerGroup") == group.name;
+      });
+    });
   }
 
   void Connect() {

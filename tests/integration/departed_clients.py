@@ -1,33 +1,30 @@
-"""Clients of a broadcast group that are gone keep their progress for a day, but raise no alarm."""
+"""A classic client that has left its groups stays out of them, although its connection to a gateway lasts."""
 
-from classic_client import Client
-from classic_consumer import Member
+from classic_consumer import UNREGISTER, Member
+from classic_groups import fill
+from classic_port import SUCCESS
+from classic_producer import Producer
 from harness import case, same, until
+from shards import MOVE_SECONDS, Shards
 
 
-@case("departed clients: only a broadcast client that is there raises the alarm of losses")
+@case("departed clients: a new leader does not bring back the subscription or the group of one", gate=True)
 def _(context):
-    server = context.server("--broker.retention.check_interval=1s")
-    server.ctl("topic", "create", "t", "--queues", 1, "--retention-time", "3s")
-    server.ctl("group", "create", "g", "--mode", "broadcast")
-    old, new = (Member(server, "g", ["t"], host + "@1") for host in ("old", "new"))
-    old.poll()
-    old.leave()
+    shards = Shards(context, "a")
+    shards.ctl("topic", "create", "t", "--queues", 1)
+    fill(shards.registry, 1)
+    members = [Member(shards.registry, group, ["t"]) for group in ("unsubscribed", "deleted")]
+    for member in members:
+        member.consume(1)
+        same(member.ask(UNREGISTER, clientID=member.client, consumerGroup=member.group), (SUCCESS, ""))
+    shards.ctl("subscription", "delete", "unsubscribed", "t", "--force")
+    shards.ctl("group", "delete", "deleted", "--force")
 
-    def clients():
-        new.heartbeat()
-        return {one["clientId"]: one for one in server.json("group", "describe", "g")["broadcastClients"]}
+    shards.brokers["a"].close()
+    shards.brokers["a"].start()
 
-    def all_are_removed():
-        return not any(one["lag"] for one in clients().values())
-
-    new.poll()
-    until(lambda: not clients()["old@1"]["connected"], 40, "the old client is gone")
-    Client(server).store("t", [b"1", b"2"])
-    new.consume(2)
-    until(all_are_removed, 40, "the retention removes what only the old client lacks")
-    same(server.metric("fulmar_broker_lost_by_retention_total"), 0, "losses")
-
-    Client(server).store("t", [b"3"])
-    until(all_are_removed, 40, "the retention removes what the new client lacks too")
-    same(server.metric("fulmar_broker_lost_by_retention_total"), 1, "losses")
+    # This call follows whatever the gateway repeats for the client.
+    for member in members:
+        until(lambda member=member: Producer.offer(member, "t", b"m").code == SUCCESS, MOVE_SECONDS, "a send")
+    same([one["name"] for one in shards.json("group", "list")], ["unsubscribed"])
+    same([one for one in shards.json("group", "describe", "unsubscribed")["queueStates"] if one["topic"] == "t"], [])
