@@ -10,6 +10,8 @@
 #include "absl/strings/str_cat.h"
 #include "services/classic/routes/route_calls.h"
 #include "services/classic/wire/json_body.h"
+#include "services/classic/wire/properties.h"
+#include "services/classic/wire/send_header.h"
 #include "services/common/base/errors.h"
 
 namespace fulmar::gateway {
@@ -157,7 +159,8 @@ bool ClassicShards::Knows(const classic::Session& session, const std::string& sh
 void ClassicShards::PassOnce(classic::Call call, classic::Reply reply) {
   const Reach reach = ReachOf(call.request.code);
   if (reach == Reach::kNamed) {
-    const std::string named = ShardNamedIn(call.request);
+    std::string named = ShardNamedIn(call.request);
+    if (std::string home = named.empty() ? "" : HomeOfSend(call.request); !home.empty()) named = std::move(home);
     // A client may still have a route from the time when this registry gave direct ones.
     if (!named.empty())
       return PassToNamed(std::string(registry::ShardInName(named)), std::move(call), std::move(reply));
@@ -182,6 +185,19 @@ void ClassicShards::PassOnce(classic::Call call, classic::Reply reply) {
         "the topic is on several shards, and the message's id names none: use fulmarctl dlq retry")));
   const size_t turn = reach == Reach::kHolder ? 0 : TakeTurn(call, shards.size());
   clients_.Pass(shards[turn], std::move(call), std::move(reply));
+}
+
+// Message groups change their shard at one moment, but each producer gets the new route at another.
+std::string ClassicShards::HomeOfSend(const classic::Frame& request) {
+  const bool is_first_form = request.code == classic::kSendMessage;
+  const bool is_send =
+      is_first_form || request.code == classic::kSendMessageV2 || request.code == classic::kSendBatchMessage;
+  if (!is_send || directory_.CountShards() < 2) return "";
+  std::string home = leaders_.HomeOfMoved(std::string(request.fields.Text(is_first_form ? "topic" : "b")));
+  if (home.empty()) return "";
+  // The end of a transaction goes to the shard that the producer has named.
+  const absl::StatusOr<classic::SendHeader> header = classic::ParseSendHeader(request);
+  return header.ok() && !classic::IsHalf(classic::ParseProperties(header->properties)) ? home : "";
 }
 
 void ClassicShards::PassToNamed(const std::string& shard, classic::Call call, classic::Reply reply) {

@@ -40,6 +40,8 @@ class ClassicShards {
   bool KnowsShardsFor(const classic::Call& call);
   void PassEnd(classic::Call call, classic::Reply reply);
   void PassOnce(classic::Call call, classic::Reply reply);
+  // Empty: the request goes to the shard that it names.
+  std::string HomeOfSend(const classic::Frame& request);
   void PassToNamed(const std::string& shard, classic::Call call, classic::Reply reply);
   void PassUnnamed(const Names& all, classic::Call call, classic::Reply reply);
   void PassToAll(const Names& shards, const classic::Call& call, classic::Reply reply);

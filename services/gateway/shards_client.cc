@@ -65,6 +65,12 @@ std::vector<std::string> ShardsClient::NamesOfHolders(const std::string& topic) 
   return definition ? index::HoldersOf(*definition) : std::vector<std::string>();
 }
 
+std::string ShardsClient::HomeOfMoved(const std::string& topic) const {
+  const std::optional<index::TopicDefinition> definition = table_.FindTopic(topic);
+  const bool has_moved = definition && index::HasMessageGroups(definition->type) && !definition->closed.empty();
+  return has_moved && definition->shards.size() == 1 ? index::HomeOf(*definition, 0) : "";
+}
+
 std::vector<std::string> ShardsClient::ChoicesOf(const std::string& topic) {
   const std::optional<index::TopicDefinition> definition = table_.FindTopic(topic);
   if (!definition || !index::DedupShardOf(*definition).empty()) return {};

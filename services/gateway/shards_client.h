@@ -46,6 +46,8 @@ class ShardsClient {
   std::vector<Leader> HoldersOf(const std::string& topic, Lane lane = Lane::kCalls);
   // The same, also those without a leader. None: the topic is unknown, or on all shards.
   std::vector<std::string> NamesOfHolders(const std::string& topic) const;
+  // The one shard that takes the message groups of a topic that moves, or has moved. Empty for other topics.
+  std::string HomeOfMoved(const std::string& topic) const;
   // The shards among which a producer of the topic may choose.
   std::vector<std::string> ChoicesOf(const std::string& topic);
   // As RouteTable::OnNewLeader, but `hear` runs on the loop.

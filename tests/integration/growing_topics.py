@@ -3,9 +3,10 @@
 from classic_consumer import Member
 from classic_groups import fill, topic_with
 from classic_port import SUCCESS
-from classic_producer import Producer
+from classic_producer import SEND, Producer, text_of
 from classic_tools import Tool
 from harness import case, check, same, until
+from new_queues import SOON, restart
 from shards import MOVE_SECONDS, Shards
 
 CONFLICT = 4
@@ -134,3 +135,21 @@ def _(context):
 def _(context):
     shards = with_stopped_listener(context, "--shards", "a", "--type", "mixed")
     same(shards.json("topic", "update", "t", "--type", "normal")["shards"], ["a"])
+
+
+@case("growing topics: a gateway sends classic message groups to their home, whichever route the producer has")
+def _(context):
+    shards = Shards(context)
+    a, _ = (shards.add(name, "--broker.route_lifetime=1h") for name in "ab")
+    shards.ctl("topic", "create", "t", "--type", "fifo", "--queues", 1, "--shards", "a")
+    shards.ctl("topic", "update", "t", "--shards", "b")
+
+    def send_to(shard):
+        producer, properties = Producer(shards.registry), text_of({"__SHARDINGKEY": "k"})
+        return producer.ask(SEND, b"m", a="p", b="t", e=0, f=0, i=properties, m="false", n=shard)
+
+    same(send_to("b"), (SUCCESS, ""), "with the new route")
+    same(shards.places("t"), {"a": 1, "b": 0})
+
+    restart(a, SOON)
+    until(lambda: send_to("a")[0] == SUCCESS and shards.places("t")["b"], MOVE_SECONDS, "b takes over")
