@@ -106,6 +106,7 @@ admin::v1::Topic ToProto(const index::TopicDefinition& topic) {
   for (const index::ClosedShard& closed : topic.closed) proto.add_closed_shards(closed.shard);
   proto.set_has_broadcasters(topic.has_broadcasters);
   proto.set_has_ordered_listeners(topic.has_ordered_listeners);
+  if (topic.keys_moved != absl::UnixEpoch()) SetTime(topic.keys_moved, proto.mutable_keys_moved());
   proto.set_awaits_readers(topic.earlier.has_value());
   SetTime(topic.created, proto.mutable_created());
   *proto.mutable_message_ttl() = v2edge::ToProto(topic.message_ttl);
@@ -151,6 +152,7 @@ admin::v1::DescribeTopicResponse ToProto(const std::string& shard, const broker:
   proto.set_bytes_in(state.bytes_in);
   proto.set_behind_in_order(state.behind_in_order);
   proto.set_backlog_in_order(state.backlog_in_order);
+  proto.set_held(state.held);
   admin::v1::ShardRetention* const retention = proto.add_shard_retentions();
   retention->set_shard(shard);
   *retention->mutable_server_time() = v2edge::ToProto(state.retention.server_time);

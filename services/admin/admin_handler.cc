@@ -206,7 +206,7 @@ void AdminHandler::ChangeInOrder(common::UnaryCall* reply, const admin::v1::Upda
                                  index::TopicDefinition wanted, admin::v1::UpdateTopicResponse* response) {
   // It goes to as many shards as a topic of the new type has, unless that would break an order.
   const bool is_placed_anew = request.topic().shards().empty() && wanted.type != now.type;
-  const bool is_checked = !request.force() && broker::SpreadsKeysAnew(now, wanted);
+  const bool is_checked = !request.force() && index::SpreadsKeysAnew(now, wanted);
   if (!is_checked && !is_placed_anew) return ChangeTopic(reply, std::move(wanted), response);
   view_.DescribeTopic(now.name, [=, this](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) mutable {
     absl::Status kept = broker::CheckKeysKeepTheirOrder(wanted.name, state.ok() ? state->behind_in_order() : "");

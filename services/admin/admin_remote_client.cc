@@ -152,6 +152,7 @@ void AddDescription(const admin::v1::DescribeTopicResponse& one, admin::v1::Desc
   merged.set_dropped(merged.dropped() + one.dropped());
   if (merged.behind_in_order().empty()) merged.set_behind_in_order(one.behind_in_order());
   merged.set_backlog_in_order(merged.backlog_in_order() + one.backlog_in_order());
+  merged.set_held(merged.held() + one.held());
   SumDropped(one, merged);
 }
 

@@ -166,6 +166,7 @@ void ShardImpl::DescribeTopic(std::string name, Done<TopicState> done) {
       TopicState state;
       if (phase_ == Phase::kServing) {
         state.waits_for = moves_.WaitsFor(topic);
+        state.held = moves_.CountHeld(topic);
         member_queues_.DescribeBacklogInOrder(topic, state);
         state.retention.removed_early = duties_->topic_retention.RemovedEarly(topic);
       }

@@ -127,7 +127,6 @@ Deleted ReadDeleted(ByteReader& reader) {
   return deleted;
 }
 
-// The oldest format that can say all of it.
 void Write(const std::optional<EarlierPlaces>& earlier, ByteWriter& writer) {
   writer.Varint(earlier ? static_cast<uint64_t>(earlier->queues) : 0);
   if (!earlier) return;
@@ -144,8 +143,9 @@ std::optional<EarlierPlaces> ReadEarlierPlaces(ByteReader& reader) {
   return earlier;
 }
 
+// The oldest format that can say all of it.
 uint8_t FormatOf(const TopicDefinition& topic) {
-  if (topic.has_broadcasters || topic.has_ordered_listeners) return 6;
+  if (topic.has_broadcasters || topic.has_ordered_listeners || topic.keys_moved != absl::UnixEpoch()) return 6;
   if (topic.deleted) return 5;
   if (topic.retention != Retention() || topic.capacity != Capacity()) return 4;
   return topic.closed.empty() ? 2 : 3;
@@ -203,6 +203,17 @@ bool GetsSends(const TopicDefinition& topic, std::string_view shard) {
   return topic.earlier ? std::ranges::count(topic.earlier->shards, shard) > 0 : FindClosed(topic, shard) == nullptr;
 }
 
+bool MovesBack(const TopicDefinition& now, const TopicDefinition& wanted) {
+  return std::ranges::any_of(wanted.shards, [&now](const std::string& shard) { return FindClosed(now, shard) != nullptr; });
+}
+
+bool SpreadsKeysAnew(const TopicDefinition& now, const TopicDefinition& wanted) {
+  if (wanted.queues > now.queues) return true;
+  if (std::ranges::is_permutation(now.shards, wanted.shards)) return false;
+  // Message groups move back only when all that is there has been consumed.
+  return wanted.shards.size() != 1 || (!HasMessageGroups(now.type) && MovesBack(now, wanted));
+}
+
 std::string HomeOf(const TopicDefinition& topic, uint64_t shard_hash) {
   for (const ClosedShard& closed : topic.closed) {
     if (closed.ends.empty()) return closed.shard;
@@ -242,6 +253,7 @@ std::string Encode(const TopicDefinition& topic) {
   if (format < 6) return bytes;
   writer.U8(topic.has_broadcasters ? 1 : 0);
   writer.U8(topic.has_ordered_listeners ? 1 : 0);
+  writer.Time(topic.keys_moved);
   Write(topic.earlier, writer);
   return bytes;
 }
@@ -281,6 +293,7 @@ absl::StatusOr<TopicDefinition> DecodeTopic(std::string_view bytes) {
   if (format >= 6) {
     topic.has_broadcasters = reader.U8() != 0;
     topic.has_ordered_listeners = reader.U8() != 0;
+    topic.keys_moved = reader.Time();
     topic.earlier = ReadEarlierPlaces(reader);
     if (topic.earlier && !topic.has_broadcasters) reader.Fail();
   }

@@ -96,9 +96,10 @@ struct TopicDefinition {
   Retention retention;
   Capacity capacity;
   std::optional<Deleted> deleted = {};  // format 5
-  // Since format 6, which is written only for a topic that has had one of these kinds of classic readers.
+  // Since format 6, which is written only for a topic that has one of these.
   bool has_broadcasters = false;              // They begin each new queue at its end.
   bool has_ordered_listeners = false;         // They lock its queues, so their producers may choose one for each key.
+  absl::Time keys_moved = absl::UnixEpoch();  // The last change across which the order of a key's messages is not kept.
   std::optional<EarlierPlaces> earlier = {};  // Only a topic with broadcasters has them, and only for a while.
   friend bool operator==(const TopicDefinition&, const TopicDefinition&) = default;
 };
@@ -115,6 +116,11 @@ inline int32_t QueuesForSends(const TopicDefinition& topic) { return topic.earli
 inline const std::vector<std::string>& ShardsForSends(const TopicDefinition& topic) { return topic.earlier ? topic.earlier->shards : topic.shards; }
 // The same for one of its holders.
 bool GetsSends(const TopicDefinition& topic, std::string_view shard);
+// Whether producers that choose a queue for each key can then overtake that key's waiting messages. It is safe to leave a topic on one shard: a key that
+// was there keeps its queue, and the shard delivers in order only when a group has finished the others.
+bool SpreadsKeysAnew(const TopicDefinition& now, const TopicDefinition& wanted);
+// Whether it comes back to a shard that still has its oldest messages.
+bool MovesBack(const TopicDefinition& now, const TopicDefinition& wanted);
 // The shard that takes the messages of a message group. While a topic moves that is the old one until it has closed, so that the order is never in two
 // places. `shard_hash` chooses where older definitions name several. Empty: any.
 std::string HomeOf(const TopicDefinition& topic, uint64_t shard_hash);

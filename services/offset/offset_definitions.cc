@@ -218,6 +218,7 @@ PlanResult OffsetCore::PlanEnsureTopic(TopicDefinition topic, size_t max, Defini
   topic.closed.clear();
   topic.deleted.reset();
   topic.has_broadcasters = topic.has_ordered_listeners = false;
+  topic.keys_moved = absl::UnixEpoch();
   topic.earlier.reset();
   FULMAR_RETURN_IF_ERROR(CheckShards(topic, /*now=*/{}));
   topic.topic_id = NewTopicId(counters.next_topic_id++);
@@ -267,6 +268,8 @@ PlanResult OffsetCore::PlanUpdateTopic(TopicDefinition topic, DefinitionCounters
   FULMAR_RETURN_IF_ERROR(Move(*now, topic));
   topic.has_broadcasters = now->has_broadcasters;
   topic.has_ordered_listeners = now->has_ordered_listeners;
+  const bool moves_keys = index::SpreadsKeysAnew(*now, topic) || index::MovesBack(*now, topic);
+  topic.keys_moved = moves_keys && state_.format_version() >= kFormatWithKindsOfReaders ? Stamp(env_.clock) : now->keys_moved;
   topic.earlier = EarlierPlacesAfter(*now, topic);
   topic.version = now->version;
   topic.created = now->created;

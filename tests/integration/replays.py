@@ -10,6 +10,7 @@ from channel_operations import lags, take, with_topic
 from classic_consumer import Consumer, Member
 from classic_groups import MQADMIN_RESET, fill, offsets, reset, restart, rows, topic_with
 from classic_port import SUCCESS
+from classic_producer import Producer
 from classic_tools import Tool
 from harness import case, check, same, until
 from shards import Shards
@@ -224,16 +225,16 @@ def _(context):
     def reset_to(seconds):
         return Tool(server).ask(MQADMIN_RESET, group="g", topic="t", timestamp=str(int(seconds * 1000)), isForce="true")
 
-    check("would skip 3 messages" in reset_to(time.time() + 60)[1], "it refuses")
+    check("repeat 0 messages, but also skip 3" in reset_to(time.time() + 60)[1], "it refuses")
     same(reset_to(0), (SUCCESS, ""))
     take(server, "offline", 3)
 
 
-@case("replays: a deletion and a lower limit say how large the backlog was", gate=True)
+@case("replays: each change that can cost a backlog says how large that was", gate=True)
 def _(context):
     server = context.server()
-    server.ctl("topic", "create", "t", "--queues", 1, "--retention-messages", 100)
-    for group in "gab":
+    server.ctl("topic", "create", "t", "--queues", 1, "--type", "mixed", "--retention-messages", 100)
+    for group in "gabcd":
         server.ctl("group", "create", group)
         server.ctl("subscription", "create", group, "t", "--from", "earliest")
     fill(server, 5)
@@ -244,9 +245,67 @@ def _(context):
         return sorted(re.findall(r"group (\w) had not consumed (\d+) messages of topic t", done.stderr))
 
     same(warnings("subscription", "delete", "a", "t"), [("a", "5")])
-    same(warnings("group", "delete", "b"), [("b", "5")])
+    for change in (["--order", "concurrent"], ["--mode", "broadcast"]):
+        same(warnings("group", "update", "c", *change), [("c", "5")], change)
+        same(warnings("group", "update", "c", *change), [], "the same setting again")
+    same(warnings("subscription", "update", "b", "t", "--tag", "x"), [("b", "5")])
+    same(warnings("subscription", "update", "b", "t", "--tag", "x"), [], "the same filter again")
+    server.ctl("group", "delete", "b")
+    same(warnings("group", "delete", "d"), [("d", "5")])
+    same(warnings("topic", "update", "t", "--type", "normal"), [("g", "5")])
     same(warnings("topic", "update", "t", "--retention-messages", 200), [])
     for limit in (["--retention-messages", 50], ["--message-ttl", "1h"], ["--retention-time", "1h"]):
         same(warnings("topic", "update", "t", *limit), [("g", "5")], limit)
         same(warnings("topic", "update", "t", *limit), [], "the same limit again")
     same(warnings("topic", "delete", "t"), [("g", "5")])
+
+
+@case("replays: a deletion also counts what is in no lag")
+def _(context):
+    server = context.server()
+    for topic, delayed in {"t": 3, "beside": 2}.items():
+        server.ctl("topic", "create", topic, "--type", "mixed")
+        server.ctl("send", topic, "unread")
+        for _ in range(delayed):
+            server.ctl("send", topic, "later", "--delay", "1h")
+    said = server.run_ctl("topic", "delete", "t").stderr
+    check("had 1 messages, and no group" in said and "had up to 3 delayed messages" in said, said)
+
+
+@case("replays: mqadmin's replay does not skip in a queue that is behind")
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--queues", 2)
+    member = Member(server, "g", ["t"])
+    same(member.poll(), [])
+    Producer(server).store("t", b"waits", 0)
+    between = int(datetime.datetime.fromisoformat(now()).timestamp() * 1000)
+    Producer(server).store("t", b"done", 1)
+    member.pull("t", 0, queue=1)
+    member.save("t", 1, queue=1)
+
+    said = Tool(server).ask(MQADMIN_RESET, group="g", topic="t", timestamp=str(between), isForce="true")[1]
+
+    check("repeat 1 messages, but also skip 1" in said, said)
+
+
+@case("replays: one across a change of queues says how many messages can be overtaken", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 5)
+    server.ctl("group", "create", "g", "--order", "fifo")
+    server.receive("t", "g", 5)
+    same(server.run_ctl(*RESET, "--to", "earliest", "--dry-run").stderr, "")
+    now()
+    server.ctl("topic", "update", "t", "--queues", 2)
+    now()
+    fill(server, 2)
+    server.receive("t", "g", 2)
+
+    for flags in (["--dry-run"], []):
+        said = server.run_ctl(*RESET, "--to", "earliest", *flags).stderr
+        check("can overtake 5 from before that" in said, said)
+
+    server.receive("t", "g", 7)
+    same(server.run_ctl(*RESET, "--time", said.split()[-1]).stderr, "", "the remedy")
+    same(server.json("group", "describe", "g")["lag"], 2)

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "absl/time/clock.h"
+#include "tools/fulmarctl/classic_readers.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -56,6 +57,8 @@ Backlogs Backlogs::OfTopic(Session& session, const std::string& topic) {
   if (!answer) return backlogs;
   backlogs.readings_.assign(answer->readings().begin(), answer->readings().end());
   backlogs.topic_ = answer->description().topic();
+  backlogs.held_ = answer->description().held();
+  if (answer->readings().empty()) backlogs.without_reader_ = answer->figures().messages();
   backlogs.is_whole_ = answer->missing().empty();
   return backlogs;
 }
@@ -67,14 +70,30 @@ Backlogs Backlogs::OfGroup(Session& session, const std::string& group, const std
   for (const admin::v1::Reading& reading : answer->figures().readings()) {
     if (topic.empty() || reading.topic() == topic) backlogs.readings_.push_back(reading);
   }
+  backlogs.group_ = answer->description().group();
   backlogs.is_whole_ = answer->missing().empty();
   return backlogs;
 }
 
-void Backlogs::WarnOfDeletion() const { Warn(""); }
+void Backlogs::WarnOfDeletion() const {
+  Warn("");
+  if (held_ > 0)
+    std::cerr << "warning: topic " << topic_.name() << " had up to " << held_
+              << " delayed messages or open transactions\n";
+}
 
-void Backlogs::WarnOfLimits(const admin::v1::Topic& now) const {
+void Backlogs::WarnOfFilters() const { Warn(", and skips those that no filter takes"); }
+
+void Backlogs::WarnOfChange(const admin::v1::Topic& now) const {
   if (KeepsLess(now, topic_)) Warn(", and loses those that the new limits remove");
+  if (HasMessageGroups(topic_) && !HasMessageGroups(now)) Warn(", whose message groups are no longer kept in order");
+}
+
+void Backlogs::WarnOfChange(const admin::v1::Group& now) const {
+  if (now.mode() != group_.mode()) return Warn(", and does not get them in its new mode");
+  if (now.order() != group_.order() &&
+      (now.order() == admin::v1::DELIVERY_ORDER_CONCURRENT || group_.order() == admin::v1::DELIVERY_ORDER_FIFO))
+    Warn(", and may now get them out of order");
 }
 
 void Backlogs::Warn(const std::string& fate) const {
@@ -92,6 +111,9 @@ void Backlogs::Warn(const std::string& fate) const {
   }
   if (backlogs > kNamed)
     std::cerr << "warning: " << backlogs - kNamed << " more backlogs had " << of_others << " messages together\n";
+  if (without_reader_ > 0)
+    std::cerr << "warning: topic " << topic_.name() << " had " << without_reader_
+              << " messages, and no group that tracks them" << fate << "\n";
   if (!is_whole_) std::cerr << "warning: not all shards have said how many messages were not consumed yet\n";
 }
 

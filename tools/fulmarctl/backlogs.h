@@ -19,14 +19,18 @@ class Backlogs {
 
   // These write to standard error, and nothing if there was no backlog.
   void WarnOfDeletion() const;
-  // Warns only if the topic keeps less now than when it was counted.
-  void WarnOfLimits(const admin::v1::Topic& now) const;
+  void WarnOfFilters() const;
+  // These warn only if what has changed since the count can cost messages or their order.
+  void WarnOfChange(const admin::v1::Topic& now) const;
+  void WarnOfChange(const admin::v1::Group& now) const;
 
  private:
   void Warn(const std::string& fate) const;
 
   std::vector<admin::v1::Reading> readings_;
   admin::v1::Topic topic_;
+  admin::v1::Group group_;
+  int64_t without_reader_ = 0, held_ = 0;  // These are in no lag.
   bool is_whole_ = false;
 };
 

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/admin/whole_description.h"
+#include "tools/fulmarctl/insight_commands.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -25,13 +26,12 @@ bool Has(const google::protobuf::RepeatedPtrField<std::string>& shards, const st
   return std::ranges::count(shards, shard) > 0;
 }
 
-// The server refuses by the same rule, in services/broker/api/chosen_queues.h.
-bool SpreadsKeysAnew(const admin::v1::Topic& old, const admin::v1::Topic& now) {
-  if (old.queues() != now.queues()) return true;
-  if (std::ranges::is_permutation(old.shards(), now.shards())) return false;
-  if (now.shards_size() != 1) return true;
-  const bool has_message_groups = now.type() == admin::v1::TOPIC_TYPE_FIFO || now.type() == admin::v1::TOPIC_TYPE_MIXED;
-  return !has_message_groups && Has(old.closed_shards(), now.shards(0));
+bool MayBeReadInOrder(Session& session, const admin::v1::Topic& topic, const std::string& group) {
+  if (topic.has_ordered_listeners() || HasMessageGroups(topic)) return true;
+  admin::v1::DescribeGroupRequest request;
+  request.set_name(group);
+  const auto answer = CallAdmin(session, &admin::v1::AdminService::Stub::DescribeGroup, request);
+  return !answer.ok() || answer->group().order() == admin::v1::DELIVERY_ORDER_FIFO;
 }
 
 void WarnOfOldRoutes(const admin::v1::Topic& topic) {
@@ -64,7 +64,8 @@ TopicDescription DescriptionOf(Session& session, const std::string& topic) {
 void WarnOfNewOrder(const TopicDescription& before, const admin::v1::Topic& now) {
   if (!before.ok()) return void(std::cerr << "warning: " << UnknownBacklog(now.name(), before.status()) << "\n");
   const admin::v1::Topic& old = before->topic();
-  if (SpreadsKeysAnew(old, now)) {
+  if (old.queues() != now.queues() ||
+      (!HasMessageGroups(now) && TimeOf(old.keys_moved()) != TimeOf(now.keys_moved()))) {
     if (const absl::Status whole = admin::CheckWhole(before); !whole.ok() && now.has_ordered_listeners()) {
       std::cerr << "warning: " << UnknownBacklog(now.name(), whole) << "\n";
     } else if (before->backlog_in_order() > 0) {
@@ -76,6 +77,21 @@ void WarnOfNewOrder(const TopicDescription& before, const admin::v1::Topic& now)
       (old.queues() != now.queues() || !std::ranges::is_permutation(old.shards(), now.shards())))
     std::cerr << "warning: if BROADCASTING consumers read topic " << now.name()
               << " in order, new messages can overtake their backlog, which only they know\n";
+}
+
+std::string RiskOfReplay(Session& session, admin::v1::ResetGroupOffsetRequest reset) {
+  const TopicDescription described = DescriptionOf(session, reset.topic());
+  if (!described.ok() || !described->topic().has_keys_moved()) return "";
+  if (!MayBeReadInOrder(session, described->topic(), reset.group())) return "";
+  const auto whole = CallInsight(session, &InsightStub::PreviewReset, reset);
+  *reset.mutable_time() = described->topic().keys_moved();
+  const auto newer = CallInsight(session, &InsightStub::PreviewReset, reset);
+  if (!whole.ok() || !newer.ok() || whole->again() <= newer->again()) return "";
+  const std::string moved = TimeText(TimeOf(reset.time()));
+  return absl::StrCat("warning: keys of topic ", reset.topic(), " moved to other queues at ", moved,
+                      ", so newer messages can overtake ", whole->again() - newer->again(),
+                      " from before that. To end each key on its newest message, let the group catch up, ",
+                      "and reset it again with --time ", moved, "\n");
 }
 
 absl::Status CheckReadersOfDrain(Session& session, const std::string& shard,

@@ -13,10 +13,17 @@ namespace fulmar::ctl {
 
 using TopicDescription = absl::StatusOr<admin::v1::DescribeTopicResponse>;
 
+inline bool HasMessageGroups(const admin::v1::Topic& topic) {
+  return topic.type() == admin::v1::TOPIC_TYPE_FIFO || topic.type() == admin::v1::TOPIC_TYPE_MIXED;
+}
+
 TopicDescription DescriptionOf(Session& session, const std::string& topic);
 
 // Says on standard error which order the change from `before` to `now` may have broken.
 void WarnOfNewOrder(const TopicDescription& before, const admin::v1::Topic& now);
+
+// A warning if the reset would replay, for a group that may read in order, across such a change. Otherwise empty.
+std::string RiskOfReplay(Session& session, admin::v1::ResetGroupOffsetRequest reset);
 
 // Warns of what the drain of `shard` can cost the readers of these topics. Unless it is forced, it refuses to break
 // an order.

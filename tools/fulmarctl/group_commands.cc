@@ -10,6 +10,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "tools/fulmarctl/balance_output.h"
+#include "tools/fulmarctl/backlogs.h"
+#include "tools/fulmarctl/classic_readers.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/insight_commands.h"
 #include "tools/fulmarctl/output.h"
@@ -325,12 +327,17 @@ absl::Status Reset(Session& session, const ResetArguments& arguments, bool json)
   } else {
     return absl::InvalidArgumentError("name the new position with --to earliest|latest, --time TIME or --offset N");
   }
-  if (arguments.dry_run) return PrintResetPreview(session, request, json);
+  const std::string risk = request.latest() ? "" : RiskOfReplay(session, request);
+  if (arguments.dry_run) {
+    std::cerr << risk;
+    return PrintResetPreview(session, request, json);
+  }
   if (request.has_time() && !arguments.force) {
     if (absl::Status harmless = CheckReplaySkipsNothing(session, request); !harmless.ok()) return harmless;
   }
   const auto answer = CallAdmin(session, &AdminService::Stub::ResetGroupOffset, request);
   if (!answer.ok()) return answer.status();
+  std::cerr << risk;
   if (json) {
     std::cout << ordered_json({{"group", arguments.group}, {"topic", arguments.topic}, {"to", to}, {"result", "reset"}, {"skipped", answer->skipped()}}).dump() << "\n";
   } else {
@@ -372,8 +379,11 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
       admin::v1::UpdateGroupRequest request;
       *request.mutable_group() = *group;
       request.set_replace(update_arguments->replace);
+      const bool names_ways = request.replace() || group->mode() != admin::v1::CONSUME_MODE_UNSPECIFIED || group->order() != admin::v1::DELIVERY_ORDER_UNSPECIFIED;
+      const auto backlogs = names_ways ? std::optional(Backlogs::OfGroup(session, group->name())) : std::nullopt;
       const auto answer = CallAdmin(session, &AdminService::Stub::UpdateGroup, request);
       if (!answer.ok()) return answer.status();
+      if (backlogs) backlogs->WarnOfChange(answer->group());
       PrintGroup(answer->group(), invocation.json, "updated");
       if (absl::Status taken = CheckChannelsTaken(*group, answer->group()); !taken.ok()) return taken;
       return CheckReplaced(request.replace(), answer->replaced());

@@ -76,11 +76,16 @@ absl::StatusOr<Subscription> SetFilters(Session& session, const SubscriptionArgu
   request.set_tags(arguments.tag);
   request.set_sql(arguments.sql);
   request.set_only_if_different(only_if_different);
+  const auto before = SubscriptionsOf(session, arguments.group, arguments.topic);
+  const Backlogs backlogs = Backlogs::OfGroup(session, arguments.group, arguments.topic);
   const auto answer = CallAdmin(session, &AdminService::Stub::SetSubscriptionFilters, request);
   if (absl::IsUnimplemented(answer.status()))
     return absl::FailedPreconditionError("the server runs an older program, which cannot set a subscription's filters");
   if (!answer.ok()) return answer.status();
   WarnIfUnconfirmed(answer->unconfirmed());
+  const bool is_known = before.ok() && !before->subscriptions().empty();
+  if (!is_known || FiltersText(before->subscriptions(0)) != FiltersText(answer->subscription()))
+    backlogs.WarnOfFilters();
   return answer->subscription();
 }
 

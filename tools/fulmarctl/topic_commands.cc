@@ -236,13 +236,14 @@ absl::Status UpdateTopic(Session& session, const TopicArguments& arguments, bool
   if (absl::Status safe = arguments.force ? absl::OkStatus() : CheckEndOfCompaction(session, request); !safe.ok()) return safe;
   const admin::v1::Topic& wanted = request.topic();
   const bool names_places = wanted.queues() > 0 || !wanted.shards().empty();
-  const bool names_limits = request.replace() || wanted.has_message_ttl() || wanted.retention().ByteSizeLong() > 0 || wanted.capacity().ByteSizeLong() > 0;
+  const bool names_limits = request.replace() || wanted.type() != admin::v1::TOPIC_TYPE_UNSPECIFIED || wanted.has_message_ttl() ||
+                            wanted.retention().ByteSizeLong() > 0 || wanted.capacity().ByteSizeLong() > 0;
   const auto before = names_places ? std::optional(DescriptionOf(session, wanted.name())) : std::nullopt;
   const auto backlogs = names_limits ? std::optional(Backlogs::OfTopic(session, wanted.name())) : std::nullopt;
   const auto answer = CallAdmin(session, &AdminService::Stub::UpdateTopic, request);
   if (!answer.ok()) return answer.status();
   if (before) WarnOfNewOrder(*before, answer->topic());
-  if (backlogs) backlogs->WarnOfLimits(answer->topic());
+  if (backlogs) backlogs->WarnOfChange(answer->topic());
   PrintTopic(answer->topic(), json, "updated");
   return CheckReplaced(request.replace(), answer->replaced());
 }

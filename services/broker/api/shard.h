@@ -196,6 +196,7 @@ struct TopicState {
   bool has_message_groups = false;  // in some of its messages here
   std::string behind_in_order;      // one group that reads its queues in order and has a backlog; empty: none does
   int64_t backlog_in_order = 0;     // of that group
+  int64_t held = 0;                 // at most so many of its messages are delayed, or in open transactions
   uint64_t messages_in = 0, bytes_in = 0;
   std::string waits_for;  // of a topic that moves to other shards: why this one still holds it
   RetentionState retention;

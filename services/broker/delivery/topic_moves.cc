@@ -496,6 +496,15 @@ std::string TopicMoves::Held(const Topic& topic) {
 }
 
 // Once for all topics that are looked at together.
+int64_t TopicMoves::CountHeld(const Topic& topic) {
+  const HeldMessages& held = context_.state.held();
+  const HeldCounts& all = held.counts();
+  const bool knows_timers = all.timers > 0 && held.CountMoreTimers(kMostHeld);
+  const HeldOfTopic own = all.halves + all.parked > 0 ? ReadHeld(topic.definition.topic_id) : HeldOfTopic();
+  return (knows_timers ? held.TimersOf(topic.definition.topic_id) : all.timers) + (all.halves > kMostHeld ? all.halves : own.halves) +
+         (all.parked > kMostHeld ? all.parked : own.parked);
+}
+
 TopicMoves::HeldOfTopic TopicMoves::ReadHeld(uint32_t topic_id) {
   const HeldMessages& held = context_.state.held();
   const auto read = [&](HeldLine line, int64_t count, auto add) {

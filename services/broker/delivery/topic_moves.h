@@ -66,6 +66,8 @@ class TopicMoves {
   void OnReset(Subscription& subscription);
   // Why this shard, which takes none of its new messages, still holds the topic; empty: it takes them, or leaves.
   std::string WaitsFor(const Topic& topic);
+  // Its delayed messages and open transactions. Where the shard has too many to tell at once, all of them count.
+  int64_t CountHeld(const Topic& topic);
   // Topics that have left. The state keeps their queues' counters, in case that they come back.
   int64_t CountLeft() const;
 

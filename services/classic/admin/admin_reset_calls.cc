@@ -54,16 +54,22 @@ broker::ResetOffset TargetOf(const Reset& reset) {
   return to;
 }
 
-// These messages are in no lag, and the answer has no place for their number. The reset itself reports other errors.
-absl::Status CheckSkipsNoUnread(broker::Inspector& inspector, const Reset& reset) {
+// As in fulmarctl, a replay must not skip, and no time may skip messages that are in no lag. The answer has no place
+// for their number, and mqadmin says `isForce` by default. The reset itself reports other errors.
+absl::Status CheckSkipsOnPurpose(broker::Inspector& inspector, const Reset& reset) {
   const auto moves = inspector.PreviewReset(reset.group, reset.topic, TargetOf(reset));
   if (!moves.ok()) return absl::OkStatus();
-  int64_t unread = 0;
-  for (const broker::Inspector::QueueMove& move : *moves) unread += move.skipped_unread;
-  if (unread == 0) return absl::OkStatus();
-  return errors::BadRequest(absl::StrCat("this reset would skip ", unread, " messages of topic '", reset.topic,
-                                         "' in channels without a subscriber; nothing was changed. If you want that, "
-                                         "use `fulmarctl group reset-offset --force`"));
+  int64_t again = 0, skipped = 0, unread = 0;
+  for (const broker::Inspector::QueueMove& move : *moves) {
+    again += move.again;
+    skipped += move.skipped;
+    unread += move.skipped_unread;
+  }
+  if (unread == 0 && (again == 0 || skipped == 0)) return absl::OkStatus();
+  return errors::BadRequest(absl::StrCat(
+      "this reset would repeat ", again, " messages, but also skip ", skipped, " that group '", reset.group,
+      "' has not processed yet; nothing was changed on this shard. Choose an earlier time, or "
+      "use `fulmarctl group reset-offset --force`"));
 }
 
 void ResetAndAnswer(const Core& core, const Reset& reset, Reply reply) {
@@ -97,7 +103,7 @@ void ResetOffsets(const Core& core, const Call& call, Reply reply) {
       });
   core.shard.Inspect(
       [reset = *reset, go_on = std::move(go_on)](const absl::StatusOr<broker::Inspector*>& inspector) mutable {
-        std::move(go_on)(inspector.ok() ? CheckSkipsNoUnread(**inspector, reset) : inspector.status());
+        std::move(go_on)(inspector.ok() ? CheckSkipsOnPurpose(**inspector, reset) : inspector.status());
       });
 }
 
