@@ -132,7 +132,7 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
   // subscriptions again at each new leader, even after they were deleted.
   bool HasLeftAllGroups() const {
     const absl::StatusOr<classic::Heartbeat> said = classic::ParseHeartbeat(announced_.front().body.view());
-    if (!said.ok()) return true;
+    if (!said.ok()) return false;
     return !said->consumer_groups.empty() && std::ranges::all_of(said->consumer_groups, [this](const auto& group) {
       return std::ranges::any_of(announced_, [&group](const classic::Frame& one) {
         return one.code == classic::kUnregisterClient && one.fields.Text("consumerGroup") == group.name;

@@ -309,3 +309,18 @@ def _(context):
     server.receive("t", "g", 7)
     same(server.run_ctl(*RESET, "--time", said.split()[-1]).stderr, "", "the remedy")
     same(server.json("group", "describe", "g")["lag"], 2)
+
+
+@case("replays: the backlog of a lite topic includes the channels without a reader")
+def _(context):
+    server = with_topic(context.server(), {"offline": 3, "online": 2})
+    take(server, "online", 2)
+
+    for command in (("topic", "update", "t", "--message-ttl", "1h"), ("topic", "delete", "t", "--force")):
+        said = server.run_ctl(*command).stderr
+        check("group g had not consumed 3 messages" in said, said)
+
+    with_topic(server, {"newer": 4})
+    check("t had 4 messages" in server.run_ctl("topic", "undelete", "t", "--replace").stderr, "what is set aside")
+    check("cannot move" in server.ctl("topic", "merge", "t", "--force", status=CONFLICT), "a merge")
+    check("had not consumed 3 messages" in server.run_ctl("group", "delete", "g", "--force").stderr, "the group")

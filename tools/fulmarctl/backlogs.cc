@@ -23,7 +23,9 @@ std::optional<Response> Explain(Session& session,
   context->set_deadline(absl::ToChronoTime(absl::Now() + absl::Seconds(4)));
   InsightStub stub(session.channel());
   Response response;
-  if (!(stub.*method)(context.get(), request, &response).ok()) return std::nullopt;
+  // What does not exist has no backlog.
+  const grpc::Status status = (stub.*method)(context.get(), request, &response);
+  if (!status.ok() && status.error_code() != grpc::StatusCode::NOT_FOUND) return std::nullopt;
   return response;
 }
 
@@ -49,6 +51,16 @@ bool KeepsLess(const admin::v1::Topic& now, const admin::v1::Topic& before) {
          SecondsOf(kept.unconsumed()) < SecondsOf(was.unconsumed()) || (kept.latest_of_key() && !was.latest_of_key());
 }
 
+// Messages in channels without a subscriber are in no lag, but they wait for the group all the same.
+void AddUnread(const admin::v1::DescribeGroupResponse& group, admin::v1::Reading& reading) {
+  int64_t waiting = reading.backlog().lag();
+  for (const admin::v1::GroupQueueState& queue : group.queues()) {
+    if (queue.topic() == reading.topic())
+      waiting += std::min(queue.balance().unread(), queue.next_offset() - queue.min_offset());
+  }
+  reading.mutable_backlog()->set_lag(waiting);
+}
+
 }  // namespace
 
 Backlogs Backlogs::OfTopic(Session& session, const std::string& topic) {
@@ -60,6 +72,15 @@ Backlogs Backlogs::OfTopic(Session& session, const std::string& topic) {
   backlogs.held_ = answer->description().held();
   if (answer->readings().empty()) backlogs.without_reader_ = answer->figures().messages();
   backlogs.is_whole_ = answer->missing().empty();
+  for (admin::v1::Reading& reading : backlogs.readings_) {
+    if (!reading.selects_channels()) continue;
+    const auto group = Explain(session, &InsightStub::ExplainGroup, reading.group());
+    if (!group) {
+      backlogs.is_whole_ = false;
+      break;
+    }
+    AddUnread(group->description(), reading);
+  }
   return backlogs;
 }
 
@@ -68,7 +89,8 @@ Backlogs Backlogs::OfGroup(Session& session, const std::string& group, const std
   const auto answer = Explain(session, &InsightStub::ExplainGroup, group);
   if (!answer) return backlogs;
   for (const admin::v1::Reading& reading : answer->figures().readings()) {
-    if (topic.empty() || reading.topic() == topic) backlogs.readings_.push_back(reading);
+    if (topic.empty() || reading.topic() == topic)
+      AddUnread(answer->description(), backlogs.readings_.emplace_back(reading));
   }
   backlogs.group_ = answer->description().group();
   backlogs.is_whole_ = answer->missing().empty();
@@ -82,6 +104,8 @@ void Backlogs::WarnOfDeletion() const {
               << " delayed messages or open transactions\n";
 }
 
+void Backlogs::WarnOfReplacement() const { Warn(" before the name was taken back"); }
+
 void Backlogs::WarnOfFilters() const { Warn(", and skips those that no filter takes"); }
 
 void Backlogs::WarnOfChange(const admin::v1::Topic& now) const {
@@ -90,7 +114,10 @@ void Backlogs::WarnOfChange(const admin::v1::Topic& now) const {
 }
 
 void Backlogs::WarnOfChange(const admin::v1::Group& now) const {
-  if (now.mode() != group_.mode()) return Warn(", and does not get them in its new mode");
+  if (now.mode() != group_.mode())
+    return Warn(". Each mode keeps its own progress, so it may skip them, or repeat others");
+  if (now.channels() != group_.channels() && group_.channels() == admin::v1::CHANNEL_MODE_ALL)
+    return Warn(", and now gets only those of channels to which its members subscribe");
   if (now.order() != group_.order() &&
       (now.order() == admin::v1::DELIVERY_ORDER_CONCURRENT || group_.order() == admin::v1::DELIVERY_ORDER_FIFO))
     Warn(", and may now get them out of order");

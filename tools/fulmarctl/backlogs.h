@@ -19,6 +19,7 @@ class Backlogs {
 
   // These write to standard error, and nothing if there was no backlog.
   void WarnOfDeletion() const;
+  void WarnOfReplacement() const;
   void WarnOfFilters() const;
   // These warn only if what has changed since the count can cost messages or their order.
   void WarnOfChange(const admin::v1::Topic& now) const;

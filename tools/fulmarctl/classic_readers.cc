@@ -88,10 +88,11 @@ std::string RiskOfReplay(Session& session, admin::v1::ResetGroupOffsetRequest re
   const auto newer = CallInsight(session, &InsightStub::PreviewReset, reset);
   if (!whole.ok() || !newer.ok() || whole->again() <= newer->again()) return "";
   const std::string moved = TimeText(TimeOf(reset.time()));
-  return absl::StrCat("warning: keys of topic ", reset.topic(), " moved to other queues at ", moved,
+  return absl::StrCat("warning: keys of topic ", reset.topic(), " last moved to other queues at ", moved,
                       ", so newer messages can overtake ", whole->again() - newer->again(),
-                      " from before that. To end each key on its newest message, let the group catch up, ",
-                      "and reset it again with --time ", moved, "\n");
+                      " from before that. To end each key on its newest message, reset the group to each ",
+                      "such change in turn, and let it catch up before each reset. The last one is --time ", moved,
+                      "\n");
 }
 
 absl::Status CheckReadersOfDrain(Session& session, const std::string& shard,

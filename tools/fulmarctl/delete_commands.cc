@@ -1,6 +1,7 @@
 // The commands that delete topics and groups, and bring them back.
 #include <iostream>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -34,13 +35,16 @@ void TellFate(const DeleteArguments& arguments, const std::string& name, const c
   }
 }
 
+Backlogs BacklogsOf(Session& session, const DeleteArguments& arguments, const std::string& name) {
+  return arguments.is_group() ? Backlogs::OfGroup(session, name) : Backlogs::OfTopic(session, name);
+}
+
 template <class Request, class Method>
 absl::Status DeleteBy(Method method, Session& session, const DeleteArguments& arguments, bool json) {
   Request request;
   request.set_name(arguments.name);
   request.set_purge(arguments.purge);
-  const Backlogs backlogs =
-      arguments.is_group() ? Backlogs::OfGroup(session, arguments.name) : Backlogs::OfTopic(session, arguments.name);
+  const Backlogs backlogs = BacklogsOf(session, arguments, arguments.name);
   FULMAR_ASSIGN_OR_RETURN(const auto answer, CallAdmin(session, method, request));
   backlogs.WarnOfDeletion();
   std::cerr << DeletionWarning(arguments.name, answer.unconfirmed());
@@ -133,6 +137,8 @@ absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool j
   auto request = OfDeleted<admin::v1::UndeleteRequest>(arguments);
   request.set_new_name(arguments.as);
   request.set_take_name(arguments.replace);
+  const std::string& name = arguments.as.empty() ? arguments.name : arguments.as;
+  const auto replaced = arguments.replace ? std::optional(BacklogsOf(session, arguments, name)) : std::nullopt;
   const absl::Status status = InWordsOfDeleted(CallAdmin(session, &AdminService::Stub::Undelete, request).status());
   const bool has_not_begun =
       absl::IsNotFound(status) || absl::IsInvalidArgument(status) || absl::IsPermissionDenied(status);
@@ -143,8 +149,8 @@ absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool j
               << "See `fulmarctl " << arguments.kind << " deleted`\n";
   }
   FULMAR_RETURN_IF_ERROR(status);
-  const std::string& name = arguments.as.empty() ? arguments.name : arguments.as;
   TellFate(arguments, name, "undeleted", json);
+  if (replaced) replaced->WarnOfReplacement();
   if (arguments.replace && !arguments.is_group()) {
     std::cerr << "warning: there is no order between the messages of the two topics, and clients that keep their own "
                  "offsets (BROADCASTING) may skip some\n";

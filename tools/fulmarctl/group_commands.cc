@@ -379,7 +379,8 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
       admin::v1::UpdateGroupRequest request;
       *request.mutable_group() = *group;
       request.set_replace(update_arguments->replace);
-      const bool names_ways = request.replace() || group->mode() != admin::v1::CONSUME_MODE_UNSPECIFIED || group->order() != admin::v1::DELIVERY_ORDER_UNSPECIFIED;
+      const bool names_ways = request.replace() || group->mode() != admin::v1::CONSUME_MODE_UNSPECIFIED ||
+                              group->channels() != admin::v1::CHANNEL_MODE_UNSPECIFIED || group->order() != admin::v1::DELIVERY_ORDER_UNSPECIFIED;
       const auto backlogs = names_ways ? std::optional(Backlogs::OfGroup(session, group->name())) : std::nullopt;
       const auto answer = CallAdmin(session, &AdminService::Stub::UpdateGroup, request);
       if (!answer.ok()) return answer.status();

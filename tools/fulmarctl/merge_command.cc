@@ -37,7 +37,13 @@ absl::Status CheckKeepsNoOrder(Session& session, const MergeArguments& arguments
   request.set_name(arguments.name);
   FULMAR_ASSIGN_OR_RETURN(const auto present, CallAdmin(session, &AdminService::Stub::DescribeTopic, request));
   const admin::v1::TopicType type = present.topic().type();
-  const bool keeps_order = type == admin::v1::TOPIC_TYPE_FIFO || type == admin::v1::TOPIC_TYPE_LITE ||
+  if (type == admin::v1::TOPIC_TYPE_LITE) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "topic '", arguments.name,
+        "' has channels, whose messages a merge cannot move. Nothing was changed. "
+        "Read the other topic under a name of its own, with `fulmarctl topic undelete --id ID --as NAME`"));
+  }
+  const bool keeps_order = type == admin::v1::TOPIC_TYPE_FIFO ||
                            (type == admin::v1::TOPIC_TYPE_MIXED &&
                             !std::ranges::all_of(present.queues(), &admin::v1::QueueState::without_message_groups));
   if (!keeps_order || arguments.force) return absl::OkStatus();

@@ -298,6 +298,8 @@ class ShardDrain {
     while (absl::IsDeadlineExceeded(status = CallAdmin(session_, &AdminService::Stub::DrainShard, request).status()) && !IsLate()) {
       std::cerr << "no answer yet, asking again: " << status.message() << "\n";
     }
+    // Single topics refuse only after the shard has been marked.
+    if (!cancel && absl::IsInvalidArgument(status)) std::cerr << "warning: the drain has begun, and other topics may have moved. Run it again later, or with --cancel\n";
     return status;
   }
 
