@@ -1,4 +1,6 @@
-"""A classic client that has left its groups stays out of them, although its connection to a gateway lasts."""
+"""What is left of a classic client that has gone does not bring back what an operator has deleted since."""
+
+import signal
 
 from classic_consumer import UNREGISTER, Member
 from classic_groups import fill
@@ -28,3 +30,22 @@ def _(context):
         until(lambda member=member: Producer.offer(member, "t", b"m").code == SUCCESS, MOVE_SECONDS, "a send")
     same([one["name"] for one in shards.json("group", "list")], ["unsubscribed"])
     same([one for one in shards.json("group", "describe", "unsubscribed")["queueStates"] if one["topic"] == "t"], [])
+
+
+@case("departed clients: a deleted subscription stays away, whenever the server dies", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--queues", 1)
+    fill(server, 1)
+    groups = ("before", "after")
+    members = [Member(server, group, ["t"]) for group in groups]
+    for member in members:
+        member.consume(1)
+
+    for group in groups:
+        server.ctl("subscription", "delete", group, "t", "--force")
+        server.stop(signal.SIGKILL)
+        server.start()
+
+    for group in groups:
+        same([one for one in server.json("group", "describe", group)["queueStates"] if one["topic"] == "t"], [], group)

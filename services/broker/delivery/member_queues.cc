@@ -602,8 +602,13 @@ void MemberQueues::RestoreAll() {
 }
 
 void MemberQueues::Restore(const LentQueue& name, const LoanNote& note) {
-  if (const bool has_topic = context_.state.FindTopic(note.topic_id) != nullptr; !has_topic || note.is_outdated) {
-    outdated_[name] = {.until_ms = In(times::kMemberSilenceMs), .topic_id = has_topic ? note.topic_id : 0};
+  // The last leader may have ended before it could note a deletion.
+  const index::SubscriptionDefinition* const stored = context_.state.subscriptions().Find({name.group, note.topic_id});
+  const bool is_deleted =
+      context_.state.FindTopic(note.topic_id) == nullptr ||
+      (stored != nullptr && stored->removed && consumers_.Find(name.group, note.topic_id, name.instance) == nullptr);
+  if (is_deleted || note.is_outdated) {
+    outdated_[name] = {.until_ms = In(times::kMemberSilenceMs), .topic_id = is_deleted ? 0 : note.topic_id};
     return;
   }
   // The note may have been written before the group's first progress.

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
 #include "services/broker/state/cleaning_records.h"
+#include "services/broker/state/records.h"
 #include "services/broker/state/shard_state.h"
 #include "services/index/store/mem_kv.h"
 #include "services/log/format/frame.h"
@@ -133,6 +134,18 @@ TEST_F(IndexRowsTest, RetentionLeavesNoRowWhenItsStepsEndInsideRuns) {
 
   EXPECT_TRUE(Offsets().empty());
   EXPECT_TRUE(state_.index().QueuesWithGroups().empty());
+}
+
+// What the leader remembers of one group would otherwise count for another.
+TEST_F(IndexRowsTest, GroupsThatAreLoadedHaveNumbersOfTheirOwn) {
+  for (const char* name : {"a", "b"}) Add(log::RecordType::kGroupCopy, EncodeGroupCopy({.name = name}));
+  EndEntry();
+
+  ShardState loaded(kv_);
+  ASSERT_TRUE(loaded.Load().ok());
+
+  EXPECT_EQ(loaded.FindGroup("a")->number, 1);
+  EXPECT_EQ(loaded.FindGroup("b")->number, 2);
 }
 
 }  // namespace

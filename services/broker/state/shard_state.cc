@@ -89,7 +89,7 @@ absl::Status ShardState::Load(ShardState* loaded) {
   const auto groups = kv_.Scan("g", "h");
   for (const auto& it = groups; it->Valid(); it->Next()) {
     FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(it->value()));
-    auto group = std::make_unique<Group>();
+    auto group = std::make_unique<Group>(Group{.number = ++groups_added_});
     FULMAR_ASSIGN_OR_RETURN(group->definition, index::DecodeGroup(stored.body));
     group->copy = stored.position;
     definitions_version_ = std::max(definitions_version_, group->definition.version);
