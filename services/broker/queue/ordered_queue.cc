@@ -209,7 +209,8 @@ GroupQueue::Handle OrderedQueue::Check(int64_t offset, int32_t attempt, uint32_t
     if (flight->acked && !flight->ready) return Handle::kDone;
     // Its time is over and it cannot come before its predecessors: it will be handed out again with them or behind them.
     if (flight->ready && !IsNext(offset)) return Handle::kStale;
-  } else if (offset > lowest_delivered_) {
+  }
+  if (!KnowsDeliveryOf(offset) && offset > lowest_delivered_) {
     // To tell whether that one was of the same message group would take memory for every group.
     return Done(offset) ? Handle::kDone : Handle::kStale;
   }

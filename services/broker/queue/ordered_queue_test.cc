@@ -103,6 +103,21 @@ TEST_F(OrderedQueueTest, WhatWasAcknowledgedBeforeItsPredecessorDiedCounts) {
   EXPECT_THAT(Take(3), ElementsAre(2));
 }
 
+TEST_F(OrderedQueueTest, AForgottenDeliveryCannotEndAMessageThatIsReadToFollowARepeat) {
+  Have({1, 1, 1});
+  ASSERT_THAT(Take(1), ElementsAre(0));
+  ASSERT_THAT(Take(1), IsEmpty());
+  queue.MarkDone(0);
+  const auto late_handle = [&] { return queue.Check(1, /*attempt=*/1, /*serial=*/7, /*own_term=*/false); };
+  EXPECT_EQ(late_handle(), Handle::kStale);
+
+  queue.Hold(1);
+  EXPECT_EQ(late_handle(), Handle::kStale);
+
+  queue.Release(1, now, now);
+  EXPECT_EQ(late_handle(), Handle::kStale);
+}
+
 TEST_F(OrderedQueueTest, RetentionTakesTheBeginningOfALine) {
   Have({1, 1, 1, 1, 2, 1});
   EXPECT_THAT(Take(2), ElementsAre(0, 4));  // all of them were looked at

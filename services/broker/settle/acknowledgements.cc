@@ -119,9 +119,9 @@ absl::StatusOr<Acknowledgements::Target> Acknowledgements::TargetIn(Subscription
   target.state = target.queue->progress.Check(handle.offset, handle.attempt, handle.serial, is_own);
   if (target.queue->progress.flights() != flights) changes_.Changed(*target.queue);  // it has opened a channel
   if (!is_own && target.state == GroupQueue::Handle::kCurrent) {
-    GroupQueue& progress = target.queue->progress;
+    const OrderedQueue* const order = target.queue->progress.ordered();
     // A leader in between may have delivered an earlier message of its message group.
-    const bool is_in_doubt = !IsOfLastLeader(handle) && progress.ordered() != nullptr && progress.Find(handle.offset) == nullptr;
+    const bool is_in_doubt = !IsOfLastLeader(handle) && order != nullptr && !order->KnowsDeliveryOf(handle.offset);
     if (is_in_doubt || target.queue->reset_mark.Voids(handle)) target.state = GroupQueue::Handle::kStale;
   }
   target.handle = handle;
