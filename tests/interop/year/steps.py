@@ -21,6 +21,14 @@ def create_topics(team):
     for topic in team.topics:
         team.command("topic", "create", topic, "--type", kind, "--shards", "shard-0", *limits)
     team.has_moved = False
+    team.topics_from = team.traffic.next_number
+
+
+def ask_for_older_messages(team, topic):
+    """Those from before the group's start may come from now on. Those of a deleted topic still may not."""
+    team.judge.forbidden -= {
+        one.number for one in team.traffic.sent if one.topic == topic and one.number >= team.topics_from
+    }
 
 
 def declare(team, topic):
@@ -87,7 +95,7 @@ def drop_topic(team):
     team.roll_out()
     team.command("subscription", "delete", team.group, topic, "--force")
     team.judge.offered.pop(topic, None)
-    team.judge.forbidden -= {one.number for one in team.traffic.sent if one.topic == topic}  # it may begin anew
+    ask_for_older_messages(team, topic)  # it may begin anew
 
 
 def add_tag(team, topic=None):
@@ -245,6 +253,7 @@ def look(team):
 
 def reset_back(team):
     topic = team.random.choice(sorted(team.reads))
+    ask_for_older_messages(team, topic)
     in_a_rush(team, lambda: team.command("group", "reset-offset", team.group, "--topic", topic, "--to", "earliest"))
 
 

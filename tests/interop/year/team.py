@@ -52,6 +52,7 @@ class Team:
         self.listeners = []  # all that the present group has had
         self.since_ms = 0  # what its listeners have processed before then is owed again
         self.step = ""  # the name of the last one that it has begun
+        self.topics_from = 0  # messages with lower numbers went to topics that were deleted
         self.has_moved = False  # its topics have taken the second shard
 
     def note(self, text):
