@@ -2,6 +2,7 @@
 
 import time
 
+from classic_consumer import Member
 from classic_producer import Producer
 from harness import case, check, same, until
 from shards import Shards
@@ -93,3 +94,62 @@ def _(context):
 
     same(bodies(server.receive("t", "quick", 6)), sent)
     same(server.json("receive", "t", "--group", "quick", "--wait", "1s"), [], "further messages")
+
+
+@case("merged topics: whatever else older messages can cost behind newer ones needs --force, and is counted")
+def _(context):
+    for settings, order, cost in [
+        (["--compact", "on"], [], "replace newer values"),
+        (["--max-messages", 20, "--overflow", "drop-oldest"], [], "push unconsumed messages out"),
+        (["--retention-messages", 20], [], "push unconsumed messages out"),
+        ([], ["--order", "fifo"], "come after newer messages for those"),
+    ]:
+        server = context.server()
+        with_interim(server, "normal", lambda to=server: to.ctl("send", "t", "old", "--key", "k"), settings)
+        server.ctl("group", "update", "slow", "--max-attempts", 5, *order)
+
+        said = server.ctl("topic", "merge", "t", status=REFUSED)
+        done = server.run_ctl("topic", "merge", "t", "--force")
+
+        check(cost in said and "--force" in said, said)
+        check(done.returncode == 0 and f"1 of them may {cost}" in done.stderr, done)
+
+
+@case("merged topics: a group that has read only the interim topic gets what it has missed", gate=True)
+def _(context):
+    server = context.server()
+
+    def fill():
+        server.ctl("group", "create", "new", "--from", "latest")
+        server.ctl("subscription", "create", "new", "t")
+        server.ctl("send", "t", "merged")
+
+    with_interim(server, "normal", fill, ["--queues", 1])
+    server.ctl("send", "t", "since")
+
+    server.ctl("topic", "merge", "t")
+
+    same(server.json("group", "describe", "new")["lag"], 2)
+    same(bodies(server.receive("t", "new", 2)), ["since", "merged"])
+
+
+@case("merged topics: the retries of classic consumers are given up only with --force, and are counted")
+def _(context):
+    server = context.server()
+
+    def fill():
+        server.ctl("group", "update", "slow", "--retry-delays", "1h")
+        server.ctl("subscription", "create", "slow", "t", "--from", "earliest")
+        for number in range(3):
+            server.ctl("send", "t", number)
+        member = Member(server, "slow", ["t"])
+        member.consume(3, fails=lambda message: True)
+        member.leave()
+
+    with_interim(server, "normal", fill)
+
+    said = server.ctl("topic", "merge", "t", status=REFUSED)
+    done = server.run_ctl("topic", "merge", "t", "--force")
+
+    check("3 retries" in said and "--force" in said, said)
+    check(done.returncode == 0 and "3 retries" in done.stderr, done)

@@ -41,11 +41,9 @@ bool KeepsLess(const admin::v1::Topic& now, const admin::v1::Topic& before) {
   // Without a time of its own a topic has the server's, which may be shorter.
   const bool is_shorter =
       IsLower(SecondsOf(kept.time()), SecondsOf(was.time())) || SecondsOf(kept.time()) < SecondsOf(was.time());
-  const bool drops = room.overflow() >= admin::v1::OVERFLOW_DROP_OLDEST &&
-                     room.overflow() != admin::v1::OVERFLOW_DROP_NEWEST && (room.messages() > 0 || room.bytes() > 0);
   const bool is_smaller = room.overflow() != had.overflow() || IsLower(room.messages(), had.messages()) ||
                           IsLower(room.bytes(), had.bytes());
-  return is_shorter || (drops && is_smaller) ||
+  return is_shorter || (DropsOldMessages(room) && is_smaller) ||
          IsLower(SecondsOf(now.message_ttl()), SecondsOf(before.message_ttl())) ||
          IsLower(kept.messages(), was.messages()) || IsLower(kept.bytes(), was.bytes()) ||
          SecondsOf(kept.unconsumed()) < SecondsOf(was.unconsumed()) || (kept.latest_of_key() && !was.latest_of_key());
@@ -62,6 +60,11 @@ void AddUnread(const admin::v1::DescribeGroupResponse& group, admin::v1::Reading
 }
 
 }  // namespace
+
+bool DropsOldMessages(const admin::v1::Capacity& room) {
+  return room.overflow() >= admin::v1::OVERFLOW_DROP_OLDEST && room.overflow() != admin::v1::OVERFLOW_DROP_NEWEST &&
+         (room.messages() > 0 || room.bytes() > 0);
+}
 
 Backlogs Backlogs::OfTopic(Session& session, const std::string& topic) {
   Backlogs backlogs;
@@ -107,6 +110,8 @@ void Backlogs::WarnOfDeletion() const {
 void Backlogs::WarnOfReplacement() const { Warn(" before the name was taken back"); }
 
 void Backlogs::WarnOfFilters() const { Warn(", and skips those that no filter takes"); }
+
+void Backlogs::WarnOfOvertaking() const { Warn(", which new messages can overtake"); }
 
 void Backlogs::WarnOfChange(const admin::v1::Topic& now) const {
   if (KeepsLess(now, topic_)) Warn(", and loses those that the new limits remove");

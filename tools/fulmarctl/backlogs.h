@@ -9,6 +9,8 @@
 
 namespace fulmar::ctl {
 
+bool DropsOldMessages(const admin::v1::Capacity& room);
+
 // What groups have not consumed, counted before a command that takes it from them. A cluster that answers slowly is not
 // waited for, because such a command may be the remedy.
 class Backlogs {
@@ -21,6 +23,7 @@ class Backlogs {
   void WarnOfDeletion() const;
   void WarnOfReplacement() const;
   void WarnOfFilters() const;
+  void WarnOfOvertaking() const;
   // These warn only if what has changed since the count can cost messages or their order.
   void WarnOfChange(const admin::v1::Topic& now) const;
   void WarnOfChange(const admin::v1::Group& now) const;

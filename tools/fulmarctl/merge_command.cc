@@ -4,12 +4,15 @@
 #include <nlohmann/json.hpp>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/broker/api/redrive_group.h"
 #include "services/common/base/status.h"
+#include "tools/fulmarctl/backlogs.h"
+#include "tools/fulmarctl/classic_readers.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/readers.h"
 
@@ -29,28 +32,53 @@ struct MergeCounts {
   int64_t ordered = 0;  // of the waiting ones
 };
 
+using Risks = std::vector<std::string_view>;
+constexpr std::string_view kBehindMessageGroups = "come after newer messages of their message groups";
+
 // While it is being merged, the topic has a name that no client uses.
 std::string PrefixOfMerging(const std::string& name) { return name + "-merging-"; }
 
-absl::Status CheckKeepsNoOrder(Session& session, const MergeArguments& arguments) {
-  admin::v1::DescribeTopicRequest request;
-  request.set_name(arguments.name);
-  FULMAR_ASSIGN_OR_RETURN(const auto present, CallAdmin(session, &AdminService::Stub::DescribeTopic, request));
-  const admin::v1::TopicType type = present.topic().type();
-  if (type == admin::v1::TOPIC_TYPE_LITE) {
+absl::StatusOr<std::set<std::string>> GroupsOf(Session& session, const std::vector<std::string>& topics) {
+  std::set<std::string> groups;
+  for (const std::string& topic : topics) {
+    FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, /*group=*/"", topic));
+    for (const auto& subscription : all.subscriptions()) groups.insert(subscription.group());
+  }
+  std::erase_if(groups, broker::IsRedriveGroup);
+  return groups;
+}
+
+absl::StatusOr<bool> HasOrderedGroup(Session& session, const std::string& topic) {
+  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> readers, GroupsOf(session, {topic}));
+  FULMAR_ASSIGN_OR_RETURN(const auto all,
+                          CallAdmin(session, &AdminService::Stub::ListGroups, admin::v1::ListGroupsRequest()));
+  return std::ranges::any_of(all.groups(), [&](const admin::v1::Group& group) {
+    return group.order() == admin::v1::DELIVERY_ORDER_FIFO && readers.contains(group.name());
+  });
+}
+
+// A merge puts older messages behind newer ones. Returns what they may do there.
+absl::StatusOr<Risks> RisksIn(Session& session, const std::string& name) {
+  FULMAR_ASSIGN_OR_RETURN(const auto present, DescriptionOf(session, name));
+  const admin::v1::Topic& topic = present.topic();
+  if (topic.type() == admin::v1::TOPIC_TYPE_LITE) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "topic '", arguments.name,
+        "topic '", name,
         "' has channels, whose messages a merge cannot move. Nothing was changed. "
         "Read the other topic under a name of its own, with `fulmarctl topic undelete --id ID --as NAME`"));
   }
-  const bool keeps_order = type == admin::v1::TOPIC_TYPE_FIFO ||
-                           (type == admin::v1::TOPIC_TYPE_MIXED &&
-                            !std::ranges::all_of(present.queues(), &admin::v1::QueueState::without_message_groups));
-  if (!keeps_order || arguments.force) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      "topic '", arguments.name,
-      "' has message groups, and the merged messages would come after those that it has got since. Nothing was "
-      "changed. To merge them all the same, add --force"));
+  FULMAR_ASSIGN_OR_RETURN(const bool has_ordered_group, HasOrderedGroup(session, name));
+  Risks risks;
+  if (topic.type() == admin::v1::TOPIC_TYPE_FIFO ||
+      (topic.type() == admin::v1::TOPIC_TYPE_MIXED &&
+       !std::ranges::all_of(present.queues(), &admin::v1::QueueState::without_message_groups)))
+    risks.push_back(kBehindMessageGroups);
+  if (topic.has_ordered_listeners() || has_ordered_group)
+    risks.emplace_back("come after newer messages for those who read the topic in order");
+  if (topic.retention().latest_of_key()) risks.emplace_back("replace newer values of their keys in the compaction");
+  if (DropsOldMessages(topic.capacity()) || topic.retention().messages() > 0 || topic.retention().bytes() > 0)
+    risks.emplace_back("push unconsumed messages out of the topic's limits");
+  return risks;
 }
 
 // Returns its name. An earlier run may have brought it back already.
@@ -84,14 +112,19 @@ absl::StatusOr<std::string> BringBack(Session& session, const MergeArguments& ar
   return request.new_name();
 }
 
-absl::StatusOr<std::set<std::string>> GroupsOf(Session& session, const std::vector<std::string>& topics) {
-  std::set<std::string> groups;
-  for (const std::string& topic : topics) {
-    FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, /*group=*/"", topic));
-    for (const auto& subscription : all.subscriptions()) groups.insert(subscription.group());
+// A group that has read only the other topic would otherwise begin after the merged messages.
+absl::Status CarrySubscriptions(Session& session, const std::string& from, const std::string& to) {
+  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> present, GroupsOf(session, {to}));
+  FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, /*group=*/"", from));
+  for (const admin::v1::Subscription& subscription : all.subscriptions()) {
+    if (present.contains(subscription.group()) || broker::IsRedriveGroup(subscription.group())) continue;
+    admin::v1::CreateSubscriptionRequest request;
+    request.set_group(subscription.group());
+    request.set_topic(to);
+    *request.mutable_time() = subscription.created();
+    FULMAR_RETURN_IF_ERROR(CallAdmin(session, &AdminService::Stub::CreateSubscription, request).status());
   }
-  std::erase_if(groups, broker::IsRedriveGroup);
-  return groups;
+  return absl::OkStatus();
 }
 
 void Count(const admin::v1::RetriedDeadLetter& result, bool is_delayed, MergeCounts& counts) {
@@ -135,6 +168,26 @@ absl::Status SendWaiting(Session& session, const std::string& from, const std::s
   return absl::OkStatus();
 }
 
+// They lie in the retry topics of their groups, and end with the topic that they came from. The open ones return to the
+// lag only some time after an undelete, so this counts all that were ever handed back.
+absl::Status CheckEndsNoRetries(Session& session, const std::string& topic, bool force) {
+  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> groups, GroupsOf(session, {topic}));
+  int64_t retries = 0;
+  for (const std::string& group : groups) {
+    admin::v1::DescribeGroupRequest request;
+    request.set_name(group);
+    FULMAR_ASSIGN_OR_RETURN(const auto described, CallAdmin(session, &AdminService::Stub::DescribeGroup, request));
+    for (const admin::v1::GroupQueueState& queue : described.queues())
+      retries += queue.topic() == topic ? queue.balance().handed_back() : 0;
+  }
+  if (retries == 0) return absl::OkStatus();
+  const std::string left = absl::StrCat("up to ", retries, " retries that classic consumers have handed back");
+  if (!force)
+    return absl::FailedPreconditionError(absl::StrCat(left, " cannot be moved: to give them up, add --force"));
+  std::cerr << "warning: " << left << " are given up\n";
+  return absl::OkStatus();
+}
+
 absl::Status DeleteMerged(Session& session, const std::string& topic) {
   admin::v1::ListTransactionsRequest open;
   open.set_topic(topic);
@@ -147,7 +200,7 @@ absl::Status DeleteMerged(Session& session, const std::string& topic) {
   return CallAdmin(session, &AdminService::Stub::DeleteTopic, request).status();
 }
 
-void SayCounts(const std::string& name, const MergeCounts& counts, bool json) {
+void SayCounts(const std::string& name, const MergeCounts& counts, const Risks& risks, bool json) {
   if (json) {
     const nlohmann::ordered_json out = {{"name", name},
                                         {"waiting", counts.waiting},
@@ -159,16 +212,28 @@ void SayCounts(const std::string& name, const MergeCounts& counts, bool json) {
     std::cout << "topic " << name << " has got " << counts.waiting << " unconsumed and " << counts.delayed
               << " delayed messages\n";
   }
-  if (counts.ordered > 0)
-    std::cerr << "warning: " << counts.ordered << " of them may come after newer messages of their message groups\n";
+  const auto warn = [](int64_t count, std::string_view risk) {
+    if (count > 0) std::cerr << "warning: " << count << " of them may " << risk << "\n";
+  };
+  warn(counts.ordered, kBehindMessageGroups);
+  for (const std::string_view risk : risks) {
+    if (risk != kBehindMessageGroups) warn(counts.waiting, risk);
+  }
 }
 
 absl::Status Merge(Session& session, const MergeArguments& arguments, bool json) {
-  FULMAR_RETURN_IF_ERROR(CheckKeepsNoOrder(session, arguments));
+  FULMAR_ASSIGN_OR_RETURN(const Risks risks, RisksIn(session, arguments.name));
+  if (!risks.empty() && !arguments.force) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("in topic '", arguments.name, "', the merged messages may ", absl::StrJoin(risks, ", and may "),
+                     ". Nothing was changed. To merge them all the same, add --force"));
+  }
   FULMAR_ASSIGN_OR_RETURN(const std::string from, BringBack(session, arguments));
   MergeCounts counts;
-  absl::Status merged = SendWaiting(session, from, arguments.name, counts);
-  SayCounts(arguments.name, counts, json);
+  absl::Status merged = CarrySubscriptions(session, from, arguments.name);
+  if (merged.ok()) merged = SendWaiting(session, from, arguments.name, counts);
+  SayCounts(arguments.name, counts, risks, json);
+  if (merged.ok()) merged = CheckEndsNoRetries(session, from, arguments.force);
   if (merged.ok()) merged = DeleteMerged(session, from);
   return Annotate(merged, absl::StrCat("the rest is in topic '", from, "', and the same command goes on there"));
 }
@@ -182,8 +247,7 @@ void AddMergeCommand(CLI::App& topic, Invocation& invocation) {
   MergeArguments& arguments = Runs(*command, invocation, Merge);
   command->add_option("NAME", arguments.name, "The name of both topics")->required();
   command->add_option("--id", arguments.id, "Which one, if several were set aside")->check(CLI::PositiveNumber);
-  command->add_flag("--force", arguments.force,
-                    "Merge although message groups may get older messages after newer ones");
+  command->add_flag("--force", arguments.force, "Merge although that may break an order or cost messages");
 }
 
 }  // namespace fulmar::ctl
