@@ -171,6 +171,7 @@ def move_with_backlog(team):
         team.has_moved = True
         move = ("topic", "update", team.topic, "--shards", "shard-1")
         change_with_backlog(team, lambda: team.command(*move, may_refuse=True))
+        steps.leave_counts_behind(team)
 
 
 class SelectorTeam(ClassicTeam):
@@ -201,3 +202,4 @@ class MixedTeam(ClassicTeam):
 
 
 KINDS = [PullTeam, PopTeam, BroadcastTeam, SelectorTeam, MixedTeam]
+REMEMBERED = [BroadcastTeam, SelectorTeam]  # their topics protect them only after an upgrade is finalised

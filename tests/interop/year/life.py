@@ -49,6 +49,7 @@ def draw_guests(site, languages, seed, takes_all, is_final):
     others = (
         [*classic_teams.KINDS, held_team.HeldTeam, simple_team.SimpleTeam, cache_team.CacheTeam] if has_java else []
     )
+    others = [kind for kind in others if is_final or kind not in classic_teams.REMEMBERED]
     return guests + [kind(site, seed) for kind in some(others, "guest")]
 
 

@@ -231,6 +231,11 @@ def start_second_shard(site):
     return True
 
 
+def leave_counts_behind(team):
+    """As docs/limits.md says, the balance loses what ended on a shard that the topic has left."""
+    team.judge.recount(team.traffic.take_number())
+
+
 def add_shard(team):
     """Topics with message groups move to the second shard, and the others spread over both."""
     if team.has_moved or not start_second_shard(team.site):
@@ -239,6 +244,8 @@ def add_shard(team):
     for topic in team.topics:
         team.command("topic", "update", topic, "--shards", "shard-1" if team.is_ordered else "shard-0,shard-1")
     restart_producer(team)
+    if team.is_ordered:
+        leave_counts_behind(team)
 
 
 # Operators.
