@@ -324,3 +324,52 @@ def _(context):
     check("t had 4 messages" in server.run_ctl("topic", "undelete", "t", "--replace").stderr, "what is set aside")
     check("cannot move" in server.ctl("topic", "merge", "t", "--force", status=CONFLICT), "a merge")
     check("had not consumed 3 messages" in server.run_ctl("group", "delete", "g", "--force").stderr, "the group")
+
+
+@case("replays: mqadmin does not skip on one shard while it may repeat on another")
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--queues", 1)
+    shards.ctl("group", "create", "g")
+    shards.ctl("subscription", "create", "g", "t")
+    Producer(shards.brokers["b"]).store("t", b"unprocessed")
+    between = time.time() + 0.01
+
+    def reset_to(seconds):
+        tool = Tool(shards.brokers["b"])
+        return tool.ask(MQADMIN_RESET, group="g", topic="t", timestamp=str(int(seconds * 1000)), isForce="true")
+
+    time.sleep(31)  # A younger time stands for `now`.
+
+    check("on other shards, but also skip 1 that" in reset_to(between)[1], "it refuses")
+    same(shards.json("group", "describe", "g")["lag"], 1)
+    same(reset_to(0), (SUCCESS, ""), "a replay that skips nothing")
+    same(reset_to(time.time() - 1), (SUCCESS, ""), "a skip to now")
+    same(shards.json("group", "describe", "g")["lag"], 0)
+
+
+@case("replays: one for BROADCASTING consumers is refused, and leaves no lag", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 5)
+    member = Member(server, "g", ["t"], broadcast=True)
+    member.poll()
+
+    done = server.run_ctl(*RESET, "--to", "earliest")
+
+    check(done.returncode != 0 and "keep their own offsets" in done.stderr, done)
+    same(server.json("subscription", "list"), [])
+
+
+@case("replays: more queues say what they can cost until the upgrade is finalised", gate=True)
+def _(context):
+    server = context.server("--offset.first_format_version=3")
+    topic_with(server, 5)
+    server.ctl("group", "create", "g")
+    server.ctl("subscription", "create", "g", "t", "--from", "earliest")
+
+    said = server.run_ctl("topic", "update", "t", "--queues", 2).stderr
+
+    check("until the upgrade is finalised" in said and "5 messages of topic t, which new" in said, said)
+    server.ctl("cluster", "finalize")
+    same(server.run_ctl("topic", "update", "t", "--queues", 3).stderr, "")

@@ -7,6 +7,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/admin/whole_description.h"
+#include "services/common/base/format_version.h"
+#include "tools/fulmarctl/backlogs.h"
 #include "tools/fulmarctl/insight_commands.h"
 
 namespace fulmar::ctl {
@@ -41,6 +43,17 @@ void WarnOfOldRoutes(const admin::v1::Topic& topic) {
             << (topic.has_broadcasters() ? ", after its new queues have opened\n" : "\n");
 }
 
+void WarnIfReadersAreUnknown(Session& session, const std::string& topic) {
+  const auto status =
+      CallAdmin(session, &admin::v1::AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
+  const auto remembers = [](const auto& shard) { return shard.format_version() >= kFormatWithKindsOfReaders; };
+  if (!status.ok() || std::ranges::any_of(status->shards(), remembers)) return;
+  std::cerr << "warning: until the upgrade is finalised, topic " << topic << " does not remember its classic readers. "
+            << "BROADCASTING consumers can miss the first messages of new queues, and ordered listeners that are "
+            << "stopped can lose their order\n";
+  Backlogs::OfTopic(session, topic).WarnOfOvertaking();
+}
+
 void WarnOfFetchedMessages(const std::string& topic, const TopicDescription& described, const std::string& shard) {
   std::optional<int64_t> messages;
   const admin::v1::DescribeTopicResponse state = described.value_or(admin::v1::DescribeTopicResponse());
@@ -61,7 +74,7 @@ TopicDescription DescriptionOf(Session& session, const std::string& topic) {
   return CallAdmin(session, &admin::v1::AdminService::Stub::DescribeTopic, request);
 }
 
-void WarnOfNewOrder(const TopicDescription& before, const admin::v1::Topic& now) {
+void WarnOfNewOrder(Session& session, const TopicDescription& before, const admin::v1::Topic& now) {
   if (!before.ok()) return void(std::cerr << "warning: " << UnknownBacklog(now.name(), before.status()) << "\n");
   const admin::v1::Topic& old = before->topic();
   if (old.queues() != now.queues() ||
@@ -73,8 +86,9 @@ void WarnOfNewOrder(const TopicDescription& before, const admin::v1::Topic& now)
     }
     WarnOfOldRoutes(now);
   }
-  if (now.has_broadcasters() &&
-      (old.queues() != now.queues() || !std::ranges::is_permutation(old.shards(), now.shards())))
+  if (old.queues() == now.queues() && std::ranges::is_permutation(old.shards(), now.shards())) return;
+  if (!HasMessageGroups(now) || old.queues() != now.queues()) WarnIfReadersAreUnknown(session, now.name());
+  if (now.has_broadcasters())
     std::cerr << "warning: if BROADCASTING consumers read topic " << now.name()
               << " in order, new messages can overtake their backlog, which only they know\n";
 }

@@ -20,7 +20,7 @@ inline bool HasMessageGroups(const admin::v1::Topic& topic) {
 TopicDescription DescriptionOf(Session& session, const std::string& topic);
 
 // Says on standard error which order the change from `before` to `now` may have broken.
-void WarnOfNewOrder(const TopicDescription& before, const admin::v1::Topic& now);
+void WarnOfNewOrder(Session& session, const TopicDescription& before, const admin::v1::Topic& now);
 
 // A warning if the reset would replay, for a group that may read in order, across such a change. Otherwise empty.
 std::string RiskOfReplay(Session& session, admin::v1::ResetGroupOffsetRequest reset);

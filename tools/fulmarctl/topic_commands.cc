@@ -242,7 +242,7 @@ absl::Status UpdateTopic(Session& session, const TopicArguments& arguments, bool
   const auto backlogs = names_limits ? std::optional(Backlogs::OfTopic(session, wanted.name())) : std::nullopt;
   const auto answer = CallAdmin(session, &AdminService::Stub::UpdateTopic, request);
   if (!answer.ok()) return answer.status();
-  if (before) WarnOfNewOrder(*before, answer->topic());
+  if (before) WarnOfNewOrder(session, *before, answer->topic());
   if (backlogs) backlogs->WarnOfChange(answer->topic());
   PrintTopic(answer->topic(), json, "updated");
   return CheckReplaced(request.replace(), answer->replaced());

@@ -457,6 +457,12 @@ bool MemberQueues::MayNeedOrder(const SubscribedQueue& queue) const {
          locks_.UntilMs(queue.subscription.group_name(), queue.queue.id) > context_.NowMs();
 }
 
+bool MemberQueues::HasOnlyBroadcasters(const std::string& group) const {
+  bool has_only_those = members_.Has(group);
+  members_.ForEachOf(group, [&](const GroupMember& member) { has_only_those &= member.is_broadcast; });
+  return has_only_those;
+}
+
 void MemberQueues::DescribeBacklogInOrder(const Topic& topic, TopicState& state) {
   consumers_.ForEachOfTopic(topic.definition.topic_id, [&](const Subscription& reader) {
     if (!CountsInBacklog(reader)) return;

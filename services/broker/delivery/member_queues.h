@@ -82,6 +82,8 @@ class MemberQueues {
   std::optional<Borrower> BorrowerOf(const SubscribedQueue& queue) const;
   // Ordered listeners lock their queues. The locks of a broadcast group are not kept, so all its clients count.
   bool MayNeedOrder(const SubscribedQueue& queue) const;
+  // False if the group has no member.
+  bool HasOnlyBroadcasters(const std::string& group) const;
   // Finds the group that is furthest behind among those that read the queues in order, or may do so when they run.
   void DescribeBacklogInOrder(const Topic& topic, TopicState& state);
 

@@ -509,7 +509,13 @@ void Pulls::ResetGroupOffset(const std::string& group, const std::string& topic,
         return std::move(done)(errors::IllegalOffset(absl::StrCat("offset ", *reset.offset, " is not in 0 to ", (*queue)->counters.next)));
       }
     }
-    if (its_group->definition.mode != index::ConsumeMode::kBroadcast) consumers_.Ensure(*its_group, *its_topic);
+    if (its_group->definition.mode != index::ConsumeMode::kBroadcast) {
+      if (consumers_.Find(group, its_topic->definition.topic_id) == nullptr && member_queues_.HasOnlyBroadcasters(group)) {
+        return std::move(done)(errors::BadRequest(absl::StrCat("the members of group '", group, "' are BROADCASTING consumers, which keep their own offsets, so ",
+                                                               "no reset moves them. To prepare for other members, create a subscription")));
+      }
+      consumers_.Ensure(*its_group, *its_topic);
+    }
   }
   std::vector<uint64_t> subscriptions = consumers_.IdsOfGroup(group);  // of a broadcast group: of every client that has progress there
   std::erase_if(subscriptions, [&](uint64_t id) {

@@ -9,9 +9,13 @@
 #include "services/classic/admin/admin_call.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
+#include "services/index/definitions.h"
 
 namespace fulmar::classic {
 namespace {
+
+// mqadmin sends `-s now` as the time of its own clock when it started.
+constexpr absl::Duration kOldestNow = absl::Seconds(30);
 
 struct Reset {
   std::string group, topic;
@@ -56,7 +60,7 @@ broker::ResetOffset TargetOf(const Reset& reset) {
 
 // As in fulmarctl, a replay must not skip, and no time may skip messages that are in no lag. The answer has no place
 // for their number, and mqadmin says `isForce` by default. The reset itself reports other errors.
-absl::Status CheckSkipsOnPurpose(broker::Inspector& inspector, const Reset& reset) {
+absl::Status CheckSkipsOnPurpose(broker::Inspector& inspector, const Reset& reset, bool may_replay_elsewhere) {
   const auto moves = inspector.PreviewReset(reset.group, reset.topic, TargetOf(reset));
   if (!moves.ok()) return absl::OkStatus();
   int64_t again = 0, skipped = 0, unread = 0;
@@ -65,11 +69,13 @@ absl::Status CheckSkipsOnPurpose(broker::Inspector& inspector, const Reset& rese
     skipped += move.skipped;
     unread += move.skipped_unread;
   }
-  if (unread == 0 && (again == 0 || skipped == 0)) return absl::OkStatus();
-  return errors::BadRequest(absl::StrCat(
-      "this reset would repeat ", again, " messages, but also skip ", skipped, " that group '", reset.group,
-      "' has not processed yet; nothing was changed on this shard. Choose an earlier time, or "
-      "use `fulmarctl group reset-offset --force`"));
+  if (unread == 0 && (skipped == 0 || (again == 0 && !may_replay_elsewhere))) return absl::OkStatus();
+  const std::string repeats = again == 0 && may_replay_elsewhere ? "may repeat messages on other shards"
+                                                                 : absl::StrCat("would repeat ", again, " messages");
+  return errors::BadRequest(absl::StrCat("this reset ", repeats, ", but also skip ", skipped, " that group '",
+                                         reset.group,
+                                         "' has not processed yet; nothing was changed on this shard. Choose an "
+                                         "earlier time, or use `fulmarctl group reset-offset --force`"));
 }
 
 void ResetAndAnswer(const Core& core, const Reset& reset, Reply reply) {
@@ -101,10 +107,18 @@ void ResetOffsets(const Core& core, const Call& call, Reply reply) {
         if (!safe.ok()) return std::move(reply)(ErrorAnswer(safe));
         ResetAndAnswer(core, reset, std::move(reply));
       });
-  core.shard.Inspect(
-      [reset = *reset, go_on = std::move(go_on)](const absl::StatusOr<broker::Inspector*>& inspector) mutable {
-        std::move(go_on)(inspector.ok() ? CheckSkipsOnPurpose(**inspector, reset) : inspector.status());
-      });
+  // mqadmin asks one shard after the other, so none can tell whether a time in the past is a replay for the rest.
+  const bool is_past = absl::FromUnixMillis(reset->time_ms) < core.clock.Now() - kOldestNow;
+  using Described = absl::StatusOr<broker::TopicState>;
+  auto check = [&core, reset = *reset, is_past, go_on = std::move(go_on)](const Described& topic) mutable {
+    const bool may_replay_elsewhere = is_past && topic.ok() && index::HoldersOf(topic->definition).size() > 1;
+    core.shard.Inspect([reset, may_replay_elsewhere,
+                        go_on = std::move(go_on)](const absl::StatusOr<broker::Inspector*>& inspector) mutable {
+      std::move(go_on)(inspector.ok() ? CheckSkipsOnPurpose(**inspector, reset, may_replay_elsewhere)
+                                      : inspector.status());
+    });
+  };
+  core.shard.DescribeTopic(reset->topic, OnLoop<Described>(core.loop, std::move(check)));
 }
 
 }  // namespace
