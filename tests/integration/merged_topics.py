@@ -121,14 +121,16 @@ def _(context):
 
     def fill():
         server.ctl("group", "create", "new", "--from", "latest")
-        server.ctl("subscription", "create", "new", "t")
-        server.ctl("send", "t", "merged")
+        server.ctl("subscription", "create", "new", "t", "--tag", "a || b")
+        server.ctl("send", "t", "merged", "--tag", "a")
 
     with_interim(server, "normal", fill, ["--queues", 1])
-    server.ctl("send", "t", "since")
+    server.ctl("send", "t", "since", "--tag", "b")
 
     server.ctl("topic", "merge", "t")
 
+    [kept] = [one for one in server.json("subscription", "list") if one["group"] == "new"]
+    same([one["expression"] for one in kept["filters"] if one["declared"]], ["a || b"], "its declared filter")
     same(server.json("group", "describe", "new")["lag"], 2)
     same(bodies(server.receive("t", "new", 2)), ["since", "merged"])
 
@@ -153,3 +155,33 @@ def _(context):
 
     check("3 retries" in said and "--force" in said, said)
     check(done.returncode == 0 and "3 retries" in done.stderr, done)
+
+
+@case("merged topics: what an unfinished merge has left is in the lag, also of a group that never read it")
+def _(context):
+    server = context.server()
+
+    def fill():
+        same(server.json("subscription", "list"), [], "subscriptions to the interim topic")
+        for number in range(6):
+            server.ctl("send", "t", number)
+
+    with_interim(server, "normal", fill, ["--max-messages", 4, "--queues", 1])
+
+    check(server.run_ctl("topic", "merge", "t").returncode != 0, "the topic is full")
+    server.receive("t", "slow", 4)
+
+    check(server.json("group", "describe", "slow")["lag"] >= 2, "the lag lacks what is left")
+
+
+@case("merged topics: a broadcast group among the subscribers does not stop it")
+def _(context):
+    server = context.server()
+
+    def fill():
+        server.ctl("send", "t", "merged")
+
+    with_interim(server, "normal", fill)
+    server.ctl("group", "update", "quick", "--mode", "broadcast")
+
+    same(server.json("topic", "merge", "t")["waiting"], 1)

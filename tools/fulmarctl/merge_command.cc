@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/broker/api/redrive_group.h"
@@ -38,18 +39,16 @@ constexpr std::string_view kBehindMessageGroups = "come after newer messages of 
 // While it is being merged, the topic has a name that no client uses.
 std::string PrefixOfMerging(const std::string& name) { return name + "-merging-"; }
 
-absl::StatusOr<std::set<std::string>> GroupsOf(Session& session, const std::vector<std::string>& topics) {
+absl::StatusOr<std::set<std::string>> GroupsOf(Session& session, const std::string& topic) {
+  FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, /*group=*/"", topic));
   std::set<std::string> groups;
-  for (const std::string& topic : topics) {
-    FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, /*group=*/"", topic));
-    for (const auto& subscription : all.subscriptions()) groups.insert(subscription.group());
-  }
+  for (const auto& subscription : all.subscriptions()) groups.insert(subscription.group());
   std::erase_if(groups, broker::IsRedriveGroup);
   return groups;
 }
 
 absl::StatusOr<bool> HasOrderedGroup(Session& session, const std::string& topic) {
-  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> readers, GroupsOf(session, {topic}));
+  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> readers, GroupsOf(session, topic));
   FULMAR_ASSIGN_OR_RETURN(const auto all,
                           CallAdmin(session, &AdminService::Stub::ListGroups, admin::v1::ListGroupsRequest()));
   return std::ranges::any_of(all.groups(), [&](const admin::v1::Group& group) {
@@ -112,19 +111,39 @@ absl::StatusOr<std::string> BringBack(Session& session, const MergeArguments& ar
   return request.new_name();
 }
 
-// A group that has read only the other topic would otherwise begin after the merged messages.
-absl::Status CarrySubscriptions(Session& session, const std::string& from, const std::string& to) {
-  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> present, GroupsOf(session, {to}));
+// Gives the groups that subscribe only to `from` the same subscription to `to`. `start` says where each begins.
+absl::Status CopySubscriptions(
+    Session& session, const std::string& from, const std::string& to,
+    absl::FunctionRef<void(const admin::v1::Subscription&, admin::v1::CreateSubscriptionRequest&)> start) {
+  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> present, GroupsOf(session, to));
   FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, /*group=*/"", from));
   for (const admin::v1::Subscription& subscription : all.subscriptions()) {
     if (present.contains(subscription.group()) || broker::IsRedriveGroup(subscription.group())) continue;
     admin::v1::CreateSubscriptionRequest request;
     request.set_group(subscription.group());
     request.set_topic(to);
-    *request.mutable_time() = subscription.created();
+    start(subscription, request);
     FULMAR_RETURN_IF_ERROR(CallAdmin(session, &AdminService::Stub::CreateSubscription, request).status());
+    admin::v1::SetSubscriptionFiltersRequest filters;
+    for (const admin::v1::Subscription::Filter& filter : subscription.filters()) {
+      if (filter.declared()) *(filter.sql() ? filters.mutable_sql() : filters.mutable_tags()) = filter.expression();
+    }
+    if (filters.tags().empty() && filters.sql().empty()) continue;
+    filters.set_group(subscription.group());
+    filters.set_topic(to);
+    FULMAR_RETURN_IF_ERROR(CallAdmin(session, &AdminService::Stub::SetSubscriptionFilters, filters).status());
   }
   return absl::OkStatus();
+}
+
+// Every group of either topic subscribes to both. So none begins after the merged messages, and what an unfinished
+// merge has left is in the lag of each.
+absl::Status ShareSubscriptions(Session& session, const std::string& merged, const std::string& present) {
+  FULMAR_RETURN_IF_ERROR(CopySubscriptions(
+      session, present, merged, [](const auto&, auto& request) { request.set_from(admin::v1::START_FROM_EARLIEST); }));
+  return CopySubscriptions(session, merged, present, [](const auto& subscription, auto& request) {
+    *request.mutable_time() = subscription.created();
+  });
 }
 
 void Count(const admin::v1::RetriedDeadLetter& result, bool is_delayed, MergeCounts& counts) {
@@ -158,7 +177,7 @@ absl::Status SendWaiting(Session& session, const std::string& from, const std::s
   request.set_to(to);
   request.set_max_redrives(INT32_MAX);
   request.mutable_source()->set_topic(from);
-  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> groups, GroupsOf(session, {from, to}));
+  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> groups, GroupsOf(session, from));
   request.mutable_source()->mutable_groups()->Assign(groups.begin(), groups.end());
   for (const bool delayed : {true, false}) {
     request.mutable_source()->set_delayed(delayed);
@@ -171,7 +190,7 @@ absl::Status SendWaiting(Session& session, const std::string& from, const std::s
 // They lie in the retry topics of their groups, and end with the topic that they came from. The open ones return to the
 // lag only some time after an undelete, so this counts all that were ever handed back.
 absl::Status CheckEndsNoRetries(Session& session, const std::string& topic, bool force) {
-  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> groups, GroupsOf(session, {topic}));
+  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> groups, GroupsOf(session, topic));
   int64_t retries = 0;
   for (const std::string& group : groups) {
     admin::v1::DescribeGroupRequest request;
@@ -230,7 +249,7 @@ absl::Status Merge(Session& session, const MergeArguments& arguments, bool json)
   }
   FULMAR_ASSIGN_OR_RETURN(const std::string from, BringBack(session, arguments));
   MergeCounts counts;
-  absl::Status merged = CarrySubscriptions(session, from, arguments.name);
+  absl::Status merged = ShareSubscriptions(session, from, arguments.name);
   if (merged.ok()) merged = SendWaiting(session, from, arguments.name, counts);
   SayCounts(arguments.name, counts, risks, json);
   if (merged.ok()) merged = CheckEndsNoRetries(session, from, arguments.force);
