@@ -361,6 +361,21 @@ def _(context):
     same(server.json("subscription", "list"), [])
 
 
+@case("replays: one for BROADCASTING consumers that are stopped warns that it does not move them", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 5)
+    member = Member(server, "g", ["t"], broadcast=True)
+    member.poll()
+    member.leave()
+
+    until(lambda: "no reset moves them" in server.run_ctl(*RESET, "--to", "earliest", "--dry-run").stderr, 20, "warns")
+    said = server.run_ctl(*RESET, "--to", "earliest").stderr
+
+    server.ctl(*re.search(r"`fulmarctl (.*)`", said)[1].split())
+    same(server.json("group", "describe", "g")["lag"], 0)
+
+
 @case("replays: more queues say what they can cost until the upgrade is finalised", gate=True)
 def _(context):
     server = context.server("--offset.first_format_version=3")

@@ -24,8 +24,8 @@ std::string UnknownBacklog(const std::string& topic, const absl::Status& why) {
                       " may overtake a backlog that is read in order, which is not known: ", why.message());
 }
 
-bool Has(const google::protobuf::RepeatedPtrField<std::string>& shards, const std::string& shard) {
-  return std::ranges::count(shards, shard) > 0;
+bool Has(const google::protobuf::RepeatedPtrField<std::string>& names, const std::string& name) {
+  return std::ranges::count(names, name) > 0;
 }
 
 bool MayBeReadInOrder(Session& session, const admin::v1::Topic& topic, const std::string& group) {
@@ -91,6 +91,21 @@ void WarnOfNewOrder(Session& session, const TopicDescription& before, const admi
   if (now.has_broadcasters())
     std::cerr << "warning: if BROADCASTING consumers read topic " << now.name()
               << " in order, new messages can overtake their backlog, which only they know\n";
+}
+
+std::string RiskOfOwnOffsets(Session& session, const admin::v1::ResetGroupOffsetRequest& reset) {
+  const TopicDescription described = DescriptionOf(session, reset.topic());
+  if (!described.ok() || !described->topic().has_broadcasters()) return "";
+  admin::v1::DescribeGroupRequest request;
+  request.set_name(reset.group());
+  const auto group = CallAdmin(session, &admin::v1::AdminService::Stub::DescribeGroup, request);
+  if (!group.ok() || group->group().mode() == admin::v1::CONSUME_MODE_BROADCAST) return "";
+  if (group->client_ids_size() > group->guest_ids_size() && !Has(group->topics_without_progress(), reset.topic()))
+    return "";
+  return absl::StrCat("warning: BROADCASTING consumers have read topic ", reset.topic(),
+                      ". They keep their own offsets, and no reset moves them. If they are of group ", reset.group(),
+                      ", a reset only leaves a lag, which `fulmarctl subscription delete ", reset.group(), " ",
+                      reset.topic(), " --force` removes\n");
 }
 
 std::string RiskOfReplay(Session& session, admin::v1::ResetGroupOffsetRequest reset) {

@@ -22,6 +22,9 @@ TopicDescription DescriptionOf(Session& session, const std::string& topic);
 // Says on standard error which order the change from `before` to `now` may have broken.
 void WarnOfNewOrder(Session& session, const TopicDescription& before, const admin::v1::Topic& now);
 
+// A warning if the group may consist of BROADCASTING consumers, which the reset does not move. Otherwise empty.
+std::string RiskOfOwnOffsets(Session& session, const admin::v1::ResetGroupOffsetRequest& reset);
+
 // A warning if the reset would replay, for a group that may read in order, across such a change. Otherwise empty.
 std::string RiskOfReplay(Session& session, admin::v1::ResetGroupOffsetRequest reset);
 

@@ -327,7 +327,7 @@ absl::Status Reset(Session& session, const ResetArguments& arguments, bool json)
   } else {
     return absl::InvalidArgumentError("name the new position with --to earliest|latest, --time TIME or --offset N");
   }
-  const std::string risk = request.latest() ? "" : RiskOfReplay(session, request);
+  const std::string risk = RiskOfOwnOffsets(session, request) + (request.latest() ? "" : RiskOfReplay(session, request));
   if (arguments.dry_run) {
     std::cerr << risk;
     return PrintResetPreview(session, request, json);
