@@ -195,6 +195,20 @@ def _(context):
     same(len(receive(server, "--max", 3, wait="20s")), 3, "afterwards")
 
 
+@case("classic groups: a lock that a member takes after it has left is named as the cause of the lag", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 3)
+    leaving, staying = (Consumer(server, "g", ["t"], name).heartbeat() for name in ("c1", "c2"))
+    leaving.leave()
+    same(Consumer(server, "g", ["t"], "c1").lock("t", 0), [0], "its last rebalance")
+    same(staying.lock("t", 0), [], "the other member's lock")
+
+    [reading] = [one for one in server.json("group", "why", "g")["figures"]["readings"] if one["topic"] == "t"]
+
+    same(reading["heldBack"], ["QUEUE_CHANGES_HANDS"])
+
+
 @case("classic groups: members leave queues only to receivers of their own topics", gate=True)
 def _(context):
     server = context.server()

@@ -434,7 +434,11 @@ absl::Status MemberQueues::Lend(SubscribedQueue& queue, Loan& loan, const Client
 
 void MemberQueues::Publish(SubscribedQueue& queue, const Loan& loan) {
   const int64_t locked_until_ms = locks_.UntilMs(queue.subscription.group_name(), queue.queue.id);
-  queue.loan.LendUntil(std::max(loan.until_ms, locked_until_ms), /*has_reader=*/!loan.waits && !loan.client_id.empty());
+  // A client that shuts down can take one more lock after it has left.
+  const bool is_of_stranger =
+      locked_until_ms > 0 && members_.Find(queue.subscription.group_name(), loan.client_id) == nullptr;
+  const bool has_reader = !loan.waits && !loan.client_id.empty() && !is_of_stranger;
+  queue.loan.LendUntil(std::max(loan.until_ms, locked_until_ms), has_reader);
 }
 
 std::optional<MemberQueues::Borrower> MemberQueues::BorrowerOf(const SubscribedQueue& queue) const {
