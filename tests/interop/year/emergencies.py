@@ -12,6 +12,8 @@ import faults
 from context import SECONDS, check, wait_until
 from launcher import free_port
 
+from . import steps
+
 LIBRARIES = pathlib.Path(__file__).resolve().parents[3] / "build/release/bin"
 SMALL_DISK = "128m"
 FREES_SECONDS = 7 * 60  # docs/repair.md promises six minutes
@@ -200,6 +202,9 @@ def drain_shard(operator):
         return
     operator.command("shard", "drain", "shard-1", "--no-wait")
     operator.command("shard", "drain", "shard-1", "--cancel")
+    for team in operator.teams:
+        if team.has_moved:
+            steps.leave_counts_behind(team)
 
 
 def draw(mode, long, has_own_world, random):
