@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/broker/api/merging_topic.h"
 #include "services/v2/refusals.h"
 #include "services/v2/status_convert.h"
 
@@ -73,6 +74,10 @@ constexpr Cause kOverdue{
     "message {message} of {topic}, which {client} sent {seconds} s ago.",
     "If that producer has ended, start it again. Or decide with `fulmarctl transaction commit {message}` or "
     "`fulmarctl transaction rollback {message}`. `fulmarctl transaction list` shows the others."};
+constexpr Cause kMergeUnfinished{
+    "merge_unfinished", v1::Finding::DEGRADED,
+    "The merge into {into} has not ended, so messages may still wait in {topic}, which nobody reads.",
+    "Unless the command still runs, repeat it: `fulmarctl topic merge {into} --id {id}`."};
 constexpr Cause kDeadLetters{"dead_letters", v1::Finding::NOTE, "Dead letters wait for your decision: {letters}.",
                              "`fulmarctl group top --by dead-letters` shows their groups. Fix the cause, and then send "
                              "them again or dismiss them: `fulmarctl dlq --help`."};
@@ -202,7 +207,13 @@ void AddMessageProblems(const Summary& summary, absl::Time now, Findings& proble
                                        {"seconds", SecondsSince(overdue.sent(), now)}}));
   }
   std::vector<v1::Finding> losses;
-  for (const v1::TopicFigures& topic : summary.topics) FindLossesOf(topic, now, losses);
+  for (const v1::TopicFigures& topic : summary.topics) {
+    FindLossesOf(topic, now, losses);
+    if (const auto merging = broker::MergingTopic::Parse(topic.name())) {
+      problems.Add(OfMessages(kMergeUnfinished,
+                              {{"topic", topic.name()}, {"into", merging->into}, {"id", absl::StrCat(merging->id)}}));
+    }
+  }
   AddTheWorst(std::move(losses), problems);
   if (const int64_t letters = summary.totals.waiting_dead_letters(); letters > 0)
     problems.Add(OfMessages(kDeadLetters, {{"letters", absl::StrCat(letters)}}));

@@ -1,5 +1,6 @@
 """`fulmarctl topic merge`, after a deleted topic has taken its name back from an interim one."""
 
+import json
 import time
 
 from classic_consumer import Member
@@ -120,19 +121,22 @@ def _(context):
     server = context.server()
 
     def fill():
-        server.ctl("group", "create", "new", "--from", "latest")
-        server.ctl("subscription", "create", "new", "t", "--tag", "a || b")
+        for group in ("idle", "running"):
+            server.ctl("group", "create", group, "--from", "latest")
+            server.ctl("subscription", "create", group, "t", "--tag", "a || b")
         server.ctl("send", "t", "merged", "--tag", "a")
 
     with_interim(server, "normal", fill, ["--queues", 1])
+    Member(server, "running", {"t": "a"}).poll()
     server.ctl("send", "t", "since", "--tag", "b")
 
     server.ctl("topic", "merge", "t")
 
-    [kept] = [one for one in server.json("subscription", "list") if one["group"] == "new"]
-    same([one["expression"] for one in kept["filters"] if one["declared"]], ["a || b"], "its declared filter")
-    same(server.json("group", "describe", "new")["lag"], 2)
-    same(bodies(server.receive("t", "new", 2)), ["since", "merged"])
+    listed = server.json("subscription", "list")
+    declared = {one["group"]: part["expression"] for one in listed for part in one["filters"] if part["declared"]}
+    same(declared, {"idle": "a || b", "running": "a || b"}, "the declared filters")
+    same(server.json("group", "describe", "idle")["lag"], 2)
+    same(bodies(server.receive("t", "idle", 2)), ["since", "merged"])
 
 
 @case("merged topics: the retries of classic consumers are given up only with --force, and are counted")
@@ -157,7 +161,7 @@ def _(context):
     check(done.returncode == 0 and "3 retries" in done.stderr, done)
 
 
-@case("merged topics: what an unfinished merge has left is in the lag, also of a group that never read it")
+@case("merged topics: health reports an unfinished merge, and names the command that ends it")
 def _(context):
     server = context.server()
 
@@ -171,7 +175,16 @@ def _(context):
     check(server.run_ctl("topic", "merge", "t").returncode != 0, "the topic is full")
     server.receive("t", "slow", 4)
 
-    check(server.json("group", "describe", "slow")["lag"] >= 2, "the lag lacks what is left")
+    def remedies():
+        problems = json.loads(server.run_ctl("--output", "json", "cluster", "health").stdout)["problems"]
+        return [one["remedy"] for one in problems if one["code"] == "merge_unfinished"]
+
+    until(remedies, 20, "health reports the merge")
+    [remedy] = remedies()
+    server.ctl("topic", "update", "t", "--max-messages", 100)
+    server.ctl(*remedy.split("`")[1].split()[1:])
+    same(len(server.receive("t", "slow", 2)), 2)
+    until(lambda: not remedies(), 20, "health reports it no longer")
 
 
 @case("merged topics: a broadcast group among the subscribers does not stop it")

@@ -7,9 +7,9 @@
 #include <string_view>
 #include <vector>
 
-#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/broker/api/merging_topic.h"
 #include "services/broker/api/redrive_group.h"
 #include "services/common/base/status.h"
 #include "tools/fulmarctl/backlogs.h"
@@ -35,9 +35,6 @@ struct MergeCounts {
 
 using Risks = std::vector<std::string_view>;
 constexpr std::string_view kBehindMessageGroups = "come after newer messages of their message groups";
-
-// While it is being merged, the topic has a name that no client uses.
-std::string PrefixOfMerging(const std::string& name) { return name + "-merging-"; }
 
 absl::StatusOr<std::set<std::string>> GroupsOf(Session& session, const std::string& topic) {
   FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, /*group=*/"", topic));
@@ -82,11 +79,11 @@ absl::StatusOr<Risks> RisksIn(Session& session, const std::string& name) {
 
 // Returns its name. An earlier run may have brought it back already.
 absl::StatusOr<std::string> BringBack(Session& session, const MergeArguments& arguments) {
-  const std::string prefix = PrefixOfMerging(arguments.name);
   FULMAR_ASSIGN_OR_RETURN(const auto topics,
                           CallAdmin(session, &AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest()));
   for (const admin::v1::Topic& topic : topics.topics()) {
-    if (arguments.id == 0 ? topic.name().starts_with(prefix) : topic.name() == absl::StrCat(prefix, arguments.id))
+    const auto merging = broker::MergingTopic::Parse(topic.name());
+    if (merging && merging->into == arguments.name && (arguments.id == 0 || arguments.id == merging->id))
       return topic.name();
   }
   FULMAR_ASSIGN_OR_RETURN(const auto deleted,
@@ -106,44 +103,39 @@ absl::StatusOr<std::string> BringBack(Session& session, const MergeArguments& ar
   admin::v1::UndeleteRequest request;
   request.set_name(arguments.name);
   request.set_id(ids.front());
-  request.set_new_name(absl::StrCat(prefix, ids.front()));
+  request.set_new_name(broker::MergingTopic{arguments.name, ids.front()}.Name());
   FULMAR_RETURN_IF_ERROR(CallAdmin(session, &AdminService::Stub::Undelete, request).status());
   return request.new_name();
 }
 
-// Gives the groups that subscribe only to `from` the same subscription to `to`. `start` says where each begins.
-absl::Status CopySubscriptions(
-    Session& session, const std::string& from, const std::string& to,
-    absl::FunctionRef<void(const admin::v1::Subscription&, admin::v1::CreateSubscriptionRequest&)> start) {
-  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> present, GroupsOf(session, to));
+absl::Status CopyDeclaredFilters(Session& session, const admin::v1::Subscription& from, const std::string& topic) {
+  admin::v1::SetSubscriptionFiltersRequest request;
+  for (const admin::v1::Subscription::Filter& filter : from.filters()) {
+    if (filter.declared()) *(filter.sql() ? request.mutable_sql() : request.mutable_tags()) = filter.expression();
+  }
+  if (request.tags().empty() && request.sql().empty()) return absl::OkStatus();
+  request.set_group(from.group());
+  request.set_topic(topic);
+  return CallAdmin(session, &AdminService::Stub::SetSubscriptionFilters, request).status();
+}
+
+// A group that came while the other topic had the name would otherwise begin after the merged messages, and without its
+// declared filters. A member may have subscribed for it since.
+absl::Status CarrySubscriptions(Session& session, const std::string& from, const std::string& to) {
   FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, /*group=*/"", from));
   for (const admin::v1::Subscription& subscription : all.subscriptions()) {
-    if (present.contains(subscription.group()) || broker::IsRedriveGroup(subscription.group())) continue;
+    if (broker::IsRedriveGroup(subscription.group())) continue;
     admin::v1::CreateSubscriptionRequest request;
     request.set_group(subscription.group());
     request.set_topic(to);
-    start(subscription, request);
-    FULMAR_RETURN_IF_ERROR(CallAdmin(session, &AdminService::Stub::CreateSubscription, request).status());
-    admin::v1::SetSubscriptionFiltersRequest filters;
-    for (const admin::v1::Subscription::Filter& filter : subscription.filters()) {
-      if (filter.declared()) *(filter.sql() ? filters.mutable_sql() : filters.mutable_tags()) = filter.expression();
-    }
-    if (filters.tags().empty() && filters.sql().empty()) continue;
-    filters.set_group(subscription.group());
-    filters.set_topic(to);
-    FULMAR_RETURN_IF_ERROR(CallAdmin(session, &AdminService::Stub::SetSubscriptionFilters, filters).status());
+    *request.mutable_time() = subscription.created();
+    FULMAR_ASSIGN_OR_RETURN(const auto answer, CallAdmin(session, &AdminService::Stub::CreateSubscription, request));
+    const admin::v1::Subscription& present = answer.subscription();
+    if (TimeOf(present.created()) > TimeOf(subscription.created()) &&
+        std::ranges::none_of(present.filters(), &admin::v1::Subscription::Filter::declared))
+      FULMAR_RETURN_IF_ERROR(CopyDeclaredFilters(session, subscription, to));
   }
   return absl::OkStatus();
-}
-
-// Every group of either topic subscribes to both. So none begins after the merged messages, and what an unfinished
-// merge has left is in the lag of each.
-absl::Status ShareSubscriptions(Session& session, const std::string& merged, const std::string& present) {
-  FULMAR_RETURN_IF_ERROR(CopySubscriptions(
-      session, present, merged, [](const auto&, auto& request) { request.set_from(admin::v1::START_FROM_EARLIEST); }));
-  return CopySubscriptions(session, merged, present, [](const auto& subscription, auto& request) {
-    *request.mutable_time() = subscription.created();
-  });
 }
 
 void Count(const admin::v1::RetriedDeadLetter& result, bool is_delayed, MergeCounts& counts) {
@@ -177,7 +169,7 @@ absl::Status SendWaiting(Session& session, const std::string& from, const std::s
   request.set_to(to);
   request.set_max_redrives(INT32_MAX);
   request.mutable_source()->set_topic(from);
-  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> groups, GroupsOf(session, from));
+  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> groups, GroupsOf(session, to));
   request.mutable_source()->mutable_groups()->Assign(groups.begin(), groups.end());
   for (const bool delayed : {true, false}) {
     request.mutable_source()->set_delayed(delayed);
@@ -249,7 +241,7 @@ absl::Status Merge(Session& session, const MergeArguments& arguments, bool json)
   }
   FULMAR_ASSIGN_OR_RETURN(const std::string from, BringBack(session, arguments));
   MergeCounts counts;
-  absl::Status merged = ShareSubscriptions(session, from, arguments.name);
+  absl::Status merged = CarrySubscriptions(session, from, arguments.name);
   if (merged.ok()) merged = SendWaiting(session, from, arguments.name, counts);
   SayCounts(arguments.name, counts, risks, json);
   if (merged.ok()) merged = CheckEndsNoRetries(session, from, arguments.force);

@@ -312,6 +312,7 @@ export const en = {
     more_topics: "Messages need attention",
     parked_transactions: "Transactions wait",
     overdue_transactions: "Transactions stay open",
+    merge_unfinished: "A merge has not ended",
     dead_letters: "Dead letters wait",
     members_differ: "Members differ",
     has_expired: "Messages have expired",

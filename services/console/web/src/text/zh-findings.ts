@@ -164,6 +164,10 @@ export const findings: Record<string, [string, string]> = {
     told,
   ],
   callers_refused: ["客户端在收发消息之前即被拒绝（{reason}）：最近 {duration}内共 {calls} 次，例如 {client}。", told],
+  merge_unfinished: [
+    "向 {into} 的合并尚未结束，{topic} 中可能仍有消息在等待，且无人读取。",
+    "如果该命令已不在运行，请重新执行：`fulmarctl topic merge {into} --id {id}`。",
+  ],
   overdue_transactions: [
     "{shard} 上有事务因没有可回查的生产者而一直未结束。最早的是 {topic} 的消息 {message}，由 {client} 在 {duration}前发送。",
     "如果该生产者已退出，请重新启动它。也可以提交、回滚这些事务。",

@@ -247,6 +247,7 @@ export const zh: typeof en = {
     clients_refused: "客户端被拒绝",
     callers_refused: "客户端被拒绝",
     overdue_transactions: "事务长期未结束",
+    merge_unfinished: "合并尚未结束",
     left_behind: "消息未确认",
     queue_stuck: "队列没有进展",
     stuck_after_skip: "跳过后仍无进展",
