@@ -13,6 +13,7 @@ from context import SECONDS, check, wait_until
 from launcher import free_port
 
 from . import steps
+from .judge import LONGEST_SECONDS
 
 LIBRARIES = pathlib.Path(__file__).resolve().parents[3] / "build/release/bin"
 SMALL_DISK = "128m"
@@ -200,6 +201,11 @@ def drain_shard(operator):
     shard = next((one for one in operator.cluster.processes if one.name == "shard-1"), None)
     if shard is None:
         return
+    deadline = time.monotonic() + LONGEST_SECONDS
+    # A topic that has only just moved there cannot go back yet. The command says so, and to run it again later.
+    while "can come back when they are consumed" in operator.site.run("shard", "drain", "shard-1", "--no-wait").stderr:
+        check(time.monotonic() < deadline, "a topic does not finish its move to the second shard")
+        time.sleep(5)
     operator.command("shard", "drain", "shard-1", "--no-wait")
     operator.command("shard", "drain", "shard-1", "--cancel")
     for team in operator.teams:

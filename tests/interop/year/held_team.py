@@ -64,11 +64,12 @@ class HeldTeam(Team):
 
 def decide_by_hand(team):
     (kept, first), (dropped, second) = team.send_by_hand("--half"), team.send_by_hand("--half")
-    recalled, delayed = team.send_by_hand("--delay", "10s")
+    with team.site.undisturbed():  # or the message would become due while a server is away
+        recalled, delayed = team.send_by_hand("--delay", "10s")
+        team.command("recall", team.topic, delayed["recallHandle"])
     team.command("transaction", "resume", first["transactionId"])
     team.command("transaction", "commit", first["transactionId"])
     team.command("transaction", "rollback", second["transactionId"])
-    team.command("recall", team.topic, delayed["recallHandle"])
     team.traffic.sent.append(kept)
     team.judge.cancelled.update([dropped.number, recalled.number])
 
