@@ -124,14 +124,16 @@ def _(context):
         for group in ("idle", "running"):
             server.ctl("group", "create", group, "--from", "latest")
             server.ctl("subscription", "create", group, "t", "--tag", "a || b")
+        server.ctl("subscription", "create", "slow", "t", "--tag", "a")
         server.ctl("send", "t", "merged", "--tag", "a")
 
     with_interim(server, "normal", fill, ["--queues", 1])
     Member(server, "running", {"t": "a"}).poll()
     server.ctl("send", "t", "since", "--tag", "b")
 
-    server.ctl("topic", "merge", "t")
+    done = server.run_ctl("topic", "merge", "t")
 
+    check(done.returncode == 0 and "group slow had declared other filters" in done.stderr, done)
     listed = server.json("subscription", "list")
     declared = {one["group"]: part["expression"] for one in listed for part in one["filters"] if part["declared"]}
     same(declared, {"idle": "a || b", "running": "a || b"}, "the declared filters")

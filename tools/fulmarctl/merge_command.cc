@@ -108,15 +108,28 @@ absl::StatusOr<std::string> BringBack(Session& session, const MergeArguments& ar
   return request.new_name();
 }
 
-absl::Status CopyDeclaredFilters(Session& session, const admin::v1::Subscription& from, const std::string& topic) {
+// Returns a request without a filter if the subscription declares none.
+admin::v1::SetSubscriptionFiltersRequest DeclarationOf(const admin::v1::Subscription& subscription) {
   admin::v1::SetSubscriptionFiltersRequest request;
-  for (const admin::v1::Subscription::Filter& filter : from.filters()) {
+  for (const admin::v1::Subscription::Filter& filter : subscription.filters()) {
     if (filter.declared()) *(filter.sql() ? request.mutable_sql() : request.mutable_tags()) = filter.expression();
   }
-  if (request.tags().empty() && request.sql().empty()) return absl::OkStatus();
-  request.set_group(from.group());
-  request.set_topic(topic);
-  return CallAdmin(session, &AdminService::Stub::SetSubscriptionFilters, request).status();
+  return request;
+}
+
+absl::Status CarryFilters(Session& session, const admin::v1::Subscription& from, const admin::v1::Subscription& to) {
+  admin::v1::SetSubscriptionFiltersRequest wanted = DeclarationOf(from);
+  const admin::v1::SetSubscriptionFiltersRequest present = DeclarationOf(to);
+  if (wanted.ByteSizeLong() == 0 || (wanted.tags() == present.tags() && wanted.sql() == present.sql()))
+    return absl::OkStatus();
+  if (present.ByteSizeLong() > 0 || TimeOf(to.created()) < TimeOf(from.created())) {
+    std::cerr << "warning: group " << to.group() << " had declared other filters for the merged messages, and skips "
+              << "those that no filter of its subscription to " << to.topic() << " takes\n";
+    return absl::OkStatus();
+  }
+  wanted.set_group(to.group());
+  wanted.set_topic(to.topic());
+  return CallAdmin(session, &AdminService::Stub::SetSubscriptionFilters, wanted).status();
 }
 
 // A group that came while the other topic had the name would otherwise begin after the merged messages, and without its
@@ -130,10 +143,7 @@ absl::Status CarrySubscriptions(Session& session, const std::string& from, const
     request.set_topic(to);
     *request.mutable_time() = subscription.created();
     FULMAR_ASSIGN_OR_RETURN(const auto answer, CallAdmin(session, &AdminService::Stub::CreateSubscription, request));
-    const admin::v1::Subscription& present = answer.subscription();
-    if (TimeOf(present.created()) > TimeOf(subscription.created()) &&
-        std::ranges::none_of(present.filters(), &admin::v1::Subscription::Filter::declared))
-      FULMAR_RETURN_IF_ERROR(CopyDeclaredFilters(session, subscription, to));
+    FULMAR_RETURN_IF_ERROR(CarryFilters(session, subscription, answer.subscription()));
   }
   return absl::OkStatus();
 }
