@@ -227,7 +227,8 @@ public class ClassicAgent {
       DefaultMQPushConsumer.class.getMethod("setClientRebalance", boolean.class).invoke(consumer, false);
       DefaultMQPushConsumer.class.getMethod("setPopInvisibleTime", long.class).invoke(consumer, 10_000L);
     }
-    if (r.has("fail_tag")) { // What failed is handed back before the position is saved.
+    // As docs/classic-groups.md says. Otherwise, the client can take a failure during its shutdown for a success.
+    if (r.has("fail_tag") || (r.has("fail_attempts") && r.get("fail_attempts").getAsInt() > 0)) {
       consumer.setAwaitTerminationMillisWhenShutdown(20_000);
     }
     boolean sql = r.has("sql") && r.get("sql").getAsBoolean();
