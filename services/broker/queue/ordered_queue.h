@@ -97,7 +97,7 @@ class OrderedQueue : public GroupQueue {
   // A flight alone does not say so, because a message has one while it is read for its first delivery.
   bool KnowsDeliveryOf(int64_t offset) const {
     const Flight* const flight = Find(offset);
-    return flight != nullptr && (flight->attempt > 0 || flight->state == Flight::State::kOut);
+    return flight != nullptr && (flight->attempt > 0 || flight->serial != 0 || flight->state == Flight::State::kOut);
   }
 
   // Ends the messages of the range, except those that follow an open one of their message group. Each costs a look-up in the index, and so does each
