@@ -35,10 +35,14 @@ def local(command: str) -> str:
 
 
 @contextlib.contextmanager
-def fresh_seed() -> Iterator[None]:
-    """Each run of a slice makes other choices than the last one, unless the caller has set FULMAR_SEED."""
+def seed_for(one: Slice) -> Iterator[None]:
+    """Each run of a slice makes other choices than the last one, unless the caller has set FULMAR_SEED.
+
+    The gate has the usual seed, as in the CI.
+    """
     given = os.environ.get("FULMAR_SEED")
-    os.environ["FULMAR_SEED"] = given or str(random.SystemRandom().randrange(1, 1 << 31))
+    own = report.USUAL_SEED if one == slices.GATE else random.SystemRandom().randrange(1, 1 << 31)
+    os.environ["FULMAR_SEED"] = given or str(own)
     try:
         yield
     finally:
@@ -103,14 +107,16 @@ def run_slice(one: Slice) -> run.Outcome:
     check_committed()
     code, commit, earlier = present_code(), head(), open_failures(one)
     print(f"== the slice {one.name}: {one.what}", flush=True)
-    # The gate has the usual seed, as in the CI.
-    with contextlib.nullcontext() if one == slices.GATE else fresh_seed():
+    with seed_for(one):
         outcome, seed = run.run_parts(one.parts, LOGS / "slices" / one.name, LIMIT_SECONDS), report.seed()
     outcome.table.insert(0, f"the slice {one.name}, with FULMAR_SEED={seed}:")
 
-    # Another seed may have passed a fault by, so an earlier failure stands until its own command passes.
+    # Another seed may have passed a fault by, so an earlier failure stands until it passes with its own.
     failed = {record.name for record in outcome.records if record.word == "FAIL"}
-    repeated = repeat_each(one, [failure for failure in earlier if failure.again and failure.case not in failed])
+    with_other_seeds = [failure for failure in earlier if not failure.again.startswith(f"FULMAR_SEED={seed} ")]
+    repeated = repeat_each(
+        one, [failure for failure in with_other_seeds if failure.again and failure.case not in failed]
+    )
     outcome.records += [dataclasses.replace(bad, word="FAIL") for bad in repeated.values() if bad.word != "PASS"]
 
     if present_code() != code:

@@ -151,6 +151,14 @@ class RecordTest(Clone):
         self.assertEqual([failure.case for failure in self.runs()["lint"].failures], ["checks: second"])
         self.assertIn("the slice lint: in its last run, 0 failed and 1 were skipped", self.refusal())
 
+    def test_a_run_with_the_seed_of_a_failure_is_its_repetition(self):
+        self.write("build/planted/checks", "test $FULMAR_SEED != 7")
+        self.run_tests("--slice", "lint", status=1, FULMAR_SEED="7")
+        self.write("build/planted/checks", "PASS")
+
+        self.assertEqual(self.run_tests("--slice", "lint", FULMAR_SEED="7"), ["lint"])
+        self.assertTrue(self.runs()["lint"].has_passed)
+
     def test_another_seed_does_not_erase_a_failure(self):
         self.write("build/planted/checks", "test $FULMAR_SEED != 7")
         self.run_tests("--slice", "lint", status=1, FULMAR_SEED="7")
