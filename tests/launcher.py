@@ -83,7 +83,10 @@ class Process:
             raise self.error(f"it did not end within {seconds} s") from None
 
     def freeze(self) -> None:
+        """Returns once every thread has stopped. On a busy machine, some run on for a while after the signal."""
         self.process.send_signal(signal.SIGSTOP)
+        with contextlib.suppress(ChildProcessError):  # it has ended
+            os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def thaw(self) -> None:
         self.process.send_signal(signal.SIGCONT)

@@ -135,7 +135,7 @@ def _(context):
     follower = cluster.brokers[(leader + 1) % 3]
     backup = ("backup", "--data", follower.data, "--to", "backup")
     context.fulmar(*backup, seconds=120)
-    follower.process.send_signal(signal.SIGSTOP)
+    follower.freeze()
     cluster.send(5, "after")
 
     check("this replica is behind" in context.fulmar(*backup, status=1, seconds=120), "why")

@@ -112,7 +112,7 @@ def strategies_keep_their_promises(context, agent, mode):
         until(
             lambda: any(one["shard"] == "c" for one in stored(producers["round robin"], probes)), SECONDS, "c is back"
         )
-        shards.c.process.send_signal(signal.SIGSTOP)
+        shards.c.freeze()
         expect(homes("round robin"), [300, 300, 0], 10, "round robin with a frozen shard")
         shards.c.process.send_signal(signal.SIGCONT)
 

@@ -64,7 +64,7 @@ def _(context):
                 registry.ctl(kind, "create", name)
             done = registry.run_ctl("--timeout", "50s", kind, "delete", "one", "--force")
             same((done.returncode, done.stderr), (0, ""), "while the shard answers")
-        broker.process.send_signal(signal.SIGSTOP)
+        broker.freeze()
         for kind in ("topic", "group"):
             done = registry.run_ctl("--timeout", "50s", kind, "delete", "two", "--force")
             same((done.returncode, done.stdout), (0, f"{kind} two deleted\n"), done.stderr)

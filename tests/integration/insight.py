@@ -2,7 +2,6 @@
 
 import contextlib
 import datetime
-import signal
 import subprocess
 import time
 
@@ -252,7 +251,7 @@ def _(context):
         api.send(f"on-{shard}", shard, keys=["4711"])
         api.group("billing", f"on-{shard}")
     same(api.lag("billing"), 2)
-    cluster.brokers["b"].process.send_signal(signal.SIGSTOP)
+    cluster.brokers["b"].freeze()
 
     topics = api("RankTopics")
     same([(topic["name"], topic["incomplete"]) for topic in topics["topics"]], [("on-a", False), ("on-b", True)])

@@ -126,7 +126,7 @@ def _(context):
     backup = context.dir / "copy"
     context.fulmar("backup", "--data", cluster.offset.data, "--to", backup)
     cluster.registry.ctl("group", "create", "g", "--mode", "broadcast", "--max-attempts", 5)
-    cluster.brokers[0].process.send_signal(signal.SIGSTOP)
+    cluster.brokers[0].freeze()
     cluster.return_with("older", backup)
     until(lambda: cluster.registry.run_ctl("group", "list").returncode == 0, PATIENCE, "the registry has found it")
 

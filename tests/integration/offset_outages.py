@@ -77,7 +77,7 @@ def _(context):
 
 @case("consumers of each kind go on and start while the offset service hangs")
 def _(context):
-    check_consumers_go_on(context, lambda offsets: [server.process.send_signal(signal.SIGSTOP) for server in offsets])
+    check_consumers_go_on(context, lambda offsets: [server.freeze() for server in offsets])
 
 
 @case("consumers of each kind go on and start while the offset service refuses connections")

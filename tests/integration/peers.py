@@ -283,7 +283,7 @@ def _(context):
     cluster.lead_with(cluster.all[0])
     until(lambda: asked.http("/readyz")[0] == 200, SECONDS, "it is ready")
 
-    frozen.process.send_signal(signal.SIGSTOP)
+    frozen.freeze()
 
     same(frozen.wait_end(), -signal.SIGKILL, "its end")
     same(asked.http("/readyz")[0], 200, "a survivor")
@@ -348,7 +348,7 @@ def _(context):
     new = cluster.start_successor(old, 4)
     command = [context.bin / "fulmarctl", "--endpoint", asked.endpoint, "node", "replace", old.host, new.host]
 
-    asked.process.send_signal(signal.SIGSTOP)
+    asked.freeze()
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as replace:
         first_line = replace.stderr.readline()
         asked.process.send_signal(signal.SIGCONT)

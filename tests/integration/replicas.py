@@ -107,7 +107,7 @@ def _(context):
     until(lambda: all(one["active"] and one["lag"] == 0 for one in cluster.replicas().values()), FAILOVER_SECONDS, "the old leader has caught up")
 
     frozen = cluster.leader()
-    cluster.brokers[frozen].process.send_signal(signal.SIGSTOP)
+    cluster.brokers[frozen].freeze()
     sent |= cluster.send(5, "frozen")
     cluster.brokers[frozen].process.send_signal(signal.SIGCONT)
     until(lambda: cluster.leader() != frozen, FAILOVER_SECONDS, "whoever was frozen follows")
@@ -293,7 +293,7 @@ def _(context):
     cluster.send(1, "before")
     others = [broker for broker in cluster.brokers if broker is not leader]
     for broker in others:
-        broker.process.send_signal(signal.SIGSTOP)
+        broker.freeze()
     done = leader.run_ctl("--timeout", "20s", "send", "t", "under way")
     for broker in others:
         broker.process.send_signal(signal.SIGCONT)

@@ -101,7 +101,7 @@ def _(context):
     shards = Shards(context, "a")
     broker = shards.brokers["a"]
     shards.ctl("send", "t", "first", "--message-group", "customer")
-    broker.process.send_signal(signal.SIGSTOP)
+    broker.freeze()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         sends = [pool.submit(shards.ctl, "send", "t", "late", *flags) for flags in ([], ["--message-group", "customer"])]
         check(shards.registry.run_ctl("--timeout", "1s", "send", "t", "impatient").returncode != 0, "the shard holds sends up")
@@ -118,7 +118,7 @@ def _(context):
     shards.ctl("group", "create", "g")
     shards.ctl("topic", "create", "t", "--queues", 1)
     shards.ctl("send", "t", "the registry knows its shards")
-    shards.brokers["b"].process.send_signal(signal.SIGSTOP)
+    shards.brokers["b"].freeze()
     for change in (["topic", "update", "t", "--queues", 2], ["group", "suspend", "g"]):
         began = time.monotonic()
         shards.ctl("--timeout", "50s", *change)

@@ -254,7 +254,7 @@ def _(context):
         holders.append(Consumer(server, window=1))
         same(holders[-1].take(1, settle=False), [body])
 
-    frozen.process.send_signal(signal.SIGSTOP)
+    frozen.freeze()
 
     same([one["body"] for one in broker.json("receive", "t", "--group=g", "--max=1", "--wait=30s")], ["freed"])
     for holder in holders[:2]:

@@ -1,7 +1,6 @@
 """fulmar.stream.v1 through a registry."""
 
 import collections
-import os
 import signal
 import time
 
@@ -44,11 +43,6 @@ class OrderedPublisher:
         while len(seen) < len(self.sent):
             seen |= dict.fromkeys(consumer.take(1))
         same(list(seen), self.sent, "the first copies")
-
-
-def freeze(server):
-    server.process.send_signal(signal.SIGSTOP)
-    os.waitpid(server.process.pid, os.WUNTRACED)
 
 
 def subscribed(server, **fields):
@@ -153,7 +147,7 @@ def _(context):
     check(publisher.receive(), publisher.end)
     consumer = subscribed(shards.registry, shard="a")
 
-    freeze(shards.brokers["b"])
+    shards.brokers["b"].freeze()
     publisher.send(batch("y", shard="b"), batch("z", shard="a"))
     same(consumer.take(1), ["z"], "both batches are passed on")
     shards.brokers["b"].close()
@@ -181,7 +175,7 @@ def _(context):
     store(shards.registry, batch("x"))
     consumer = Consumer(shards.registry)
     consumer.take(1, settle=False)
-    freeze(shards.brokers["a"])
+    shards.brokers["a"].freeze()
     consumer.send({2: {1: consumer.handles[0]}}, {2: {1: b"no handle"}})
     check(consumer.receive()[3], "the registry has answered the second, and so has passed the first on")
 
