@@ -107,6 +107,7 @@ admin::v1::Topic ToProto(const index::TopicDefinition& topic) {
   proto.set_has_broadcasters(topic.has_broadcasters);
   proto.set_has_ordered_listeners(topic.has_ordered_listeners);
   if (topic.keys_moved != absl::UnixEpoch()) SetTime(topic.keys_moved, proto.mutable_keys_moved());
+  proto.set_numbers_channels(topic.numbers_channels);
   proto.set_awaits_readers(topic.earlier.has_value());
   SetTime(topic.created, proto.mutable_created());
   *proto.mutable_message_ttl() = v2edge::ToProto(topic.message_ttl);

@@ -120,6 +120,7 @@ absl::StatusOr<std::set<std::string>> RemoteAdminView::ServingShardsOf(const std
     if (table_.LeaderOf(shard)) serving.insert(shard);
     else if (is_known) return absl::UnavailableError(absl::StrCat("shard '", shard, "' of topic '", topic, "' is not there now"));
   }
+  if (serving.empty() && !leaders_.ShardsOf(topic).empty()) return absl::UnavailableError("no shard has a leader now");
   if (serving.empty()) return absl::UnavailableError("no broker has announced itself to this registry yet");
   return serving;
 }

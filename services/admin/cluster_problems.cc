@@ -269,7 +269,7 @@ Problem WaitFor(const GetClusterStatusResponse& status, std::string_view code, c
 
 Problem SetAside(const v1::Deleted& deleted, const Arguments& arguments) {
   Problem problem = MakeProblem("set_aside", arguments);
-  if (deleted.is_group()) return problem;
+  if (deleted.is_group() || deleted.has_channels()) return problem;
   absl::StrAppend(&problem.remedy, ". To give its waiting messages to the present topic, run `fulmarctl topic merge ",
                   deleted.name(), " --id ", deleted.id(), "`");
   return problem;

@@ -15,6 +15,7 @@ inline v1::Deleted DeletedProto(const index::DeletedRow& row) {
   *proto.mutable_time() = v2edge::ToProto(row.time);
   if (row.until != absl::InfiniteFuture()) *proto.mutable_kept_until() = v2edge::ToProto(row.until);
   proto.mutable_awaited_shards()->Assign(row.awaited.begin(), row.awaited.end());
+  proto.set_has_channels(row.has_channels);
   return proto;
 }
 

@@ -38,7 +38,7 @@ admin::v1::ShardReplicas ToProto(const std::string& shard, const std::string& ow
 }
 
 absl::StatusOr<log::MemberChange> ChangeFrom(const admin::v1::ReplicaChange& proto) {
-  log::MemberChange change{.id = proto.id()};
+  log::MemberChange change{.id = proto.id(), .retires = proto.retires()};
   if (change.id == 0) return absl::InvalidArgumentError("a replica's id is above 0");
   switch (proto.kind()) {
     case admin::v1::REPLICA_CHANGE_KIND_ADD_LEARNER: change.kind = log::MemberChange::Kind::kAddLearner; return change;

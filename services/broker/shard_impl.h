@@ -187,6 +187,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   std::unique_ptr<log::StoreWriter> WriteStore() override;
   void OnStoreWritten(LogIndex applied) override;
   absl::Status TakesUserRecords() const override;
+  uint32_t FormatVersion() const override { return context_.state.format_version(); }
   bool TakesEntries() const override { return !context_.env.kv.overfull(); }
 
   // The steps of a claim. Each that takes too long says what it waits for.

@@ -132,6 +132,7 @@ class ShardInspector final : public Inspector {
 
   TopicRow RowOf(const Topic& topic) {
     TopicRow row{.name = topic.definition.name,
+                 .topic_id = topic.definition.topic_id,
                  .type = topic.definition.type,
                  .queues = static_cast<int32_t>(topic.queues.size())};
     for (const Queue* queue : topic.queues) {

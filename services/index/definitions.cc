@@ -145,7 +145,7 @@ std::optional<EarlierPlaces> ReadEarlierPlaces(ByteReader& reader) {
 
 // The oldest format that can say all of it.
 uint8_t FormatOf(const TopicDefinition& topic) {
-  if (topic.has_broadcasters || topic.has_ordered_listeners || topic.keys_moved != absl::UnixEpoch()) return 6;
+  if (topic.has_broadcasters || topic.has_ordered_listeners || topic.keys_moved != absl::UnixEpoch() || topic.numbers_channels) return 6;
   if (topic.deleted) return 5;
   if (topic.retention != Retention() || topic.capacity != Capacity()) return 4;
   return topic.closed.empty() ? 2 : 3;
@@ -255,6 +255,7 @@ std::string Encode(const TopicDefinition& topic) {
   writer.U8(topic.has_ordered_listeners ? 1 : 0);
   writer.Time(topic.keys_moved);
   Write(topic.earlier, writer);
+  writer.U8(topic.numbers_channels ? 1 : 0);
   return bytes;
 }
 
@@ -296,6 +297,7 @@ absl::StatusOr<TopicDefinition> DecodeTopic(std::string_view bytes) {
     topic.keys_moved = reader.Time();
     topic.earlier = ReadEarlierPlaces(reader);
     if (topic.earlier && !topic.has_broadcasters) reader.Fail();
+    topic.numbers_channels = reader.U8() != 0;
   }
   if (topic.queues < 0 || QueuesForSends(topic) > topic.queues) reader.Fail();
   if (absl::Status status = reader.Finish("topic definition"); !status.ok()) return status;

@@ -101,6 +101,7 @@ struct TopicDefinition {
   bool has_ordered_listeners = false;         // They lock its queues, so their producers may choose one for each key.
   absl::Time keys_moved = absl::UnixEpoch();  // The last change across which the order of a key's messages is not kept.
   std::optional<EarlierPlaces> earlier = {};  // Only a topic with broadcasters has them, and only for a while.
+  bool numbers_channels = false;              // Its clients' offsets count within each channel. Older lite topics count within the queue.
   friend bool operator==(const TopicDefinition&, const TopicDefinition&) = default;
 };
 // Whether its messages may have a message group. These have a home: they stay on one shard, and in one of its queues.

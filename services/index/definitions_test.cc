@@ -86,10 +86,10 @@ TEST(TopicDefinitionTest, OnlyATopicWithBroadcastersNeedsFormat6) {
   TopicDefinition topic = SomeTopic();
   const std::string before = absl::BytesToHexString(Encode(topic).substr(1)) + "00" "0000000000" "000001";
   topic.has_broadcasters = true;
-  EXPECT_EQ(absl::BytesToHexString(Encode(topic)), "06" + before + "00" "0100" "0000000000000000" "00");
+  EXPECT_EQ(absl::BytesToHexString(Encode(topic)), "06" + before + "00" "0100" "0000000000000000" "00" "00");
   topic.earlier = {.queues = 1, .shards = {"a"}};
-  EXPECT_EQ(absl::BytesToHexString(Encode(topic)), "06" + before + "00" "0100" "0000000000000000" "01" "01" "0161");
-  topic.has_ordered_listeners = true;
+  EXPECT_EQ(absl::BytesToHexString(Encode(topic)), "06" + before + "00" "0100" "0000000000000000" "01" "01" "0161" "00");
+  topic.has_ordered_listeners = topic.numbers_channels = true;
   topic.keys_moved = absl::FromUnixSeconds(7);
   topic.deleted = {.name = "t", .time = absl::UnixEpoch(), .until = absl::UnixEpoch()};
   EXPECT_EQ(DecodeTopic(Encode(topic)).value(), topic);

@@ -14,6 +14,7 @@
 #include "services/common/base/ids.h"
 #include "services/index/definitions.h"
 #include "services/index/progress.h"
+#include "services/index/sighting.h"
 #include "services/index/subscription.h"
 
 // What a shard needs of the offset service. In process: adapters over offset::OffsetCore; else clients of fulmar.offset.v1.
@@ -36,6 +37,11 @@ struct ShardLog {
   uint32_t newest_format_version = kNewestFormatVersion;  // that its program knows
   bool is_empty = false;                                  // it has no topic and no group
   LogPosition applied;                                    // how far the log is committed and applied; 0: an earlier version does not say
+  // Earlier versions do not say these three.
+  uint64_t leadership = 0;  // as in a Sighting
+  // The same, once the leader has compared its log with the store's progress. Until then, it is where the part begins that nobody has compared.
+  LogPosition position;
+  Sighting of_store;        // as the log has it
 };
 
 // What a shard remembers of the store's last answer, and shows with its next call. By that, the store notices that it has lost data.
@@ -45,6 +51,7 @@ struct StoreMark {
   std::vector<std::string> shards;  // those in use
   bool is_reminded = false;         // set by the shard: DefinitionStore::Remind() has told this leadership all that it knows
   std::vector<uint64_t> deletions = {};  // set by the shard: the versions of the unconfirmed deletions that its log has
+  Term term = {};                        // of the store; 0: an earlier version does not say
 };
 
 class ProgressStore {
@@ -120,6 +127,7 @@ struct DeletedRow {
   DeletedRef what;
   absl::Time time, until;            // as in Deleted
   std::vector<std::string> awaited;  // shards that have not confirmed the deletion
+  bool has_channels = false;
 };
 
 class DefinitionStore {

@@ -356,6 +356,7 @@ void LocalReports::AddRows(const Snapshot& snapshot, v1::ShardReport& report) co
   for (const Inspector::TopicRow& topic : snapshot.topics) {
     v1::TopicFigures& out = *report.add_topics();
     out.set_name(topic.name);
+    out.set_topic_id(topic.topic_id);
     out.set_type(static_cast<v1::TopicType>(topic.type));  // same numbers
     out.set_queues(topic.queues);
     out.set_messages(topic.messages);

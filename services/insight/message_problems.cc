@@ -209,7 +209,7 @@ void AddMessageProblems(const Summary& summary, absl::Time now, Findings& proble
   std::vector<v1::Finding> losses;
   for (const v1::TopicFigures& topic : summary.topics) {
     FindLossesOf(topic, now, losses);
-    if (const auto merging = broker::MergingTopic::Parse(topic.name())) {
+    if (const auto merging = broker::MergingTopic::Parse(topic.name(), topic.topic_id())) {
       problems.Add(OfMessages(kMergeUnfinished,
                               {{"topic", topic.name()}, {"into", merging->into}, {"id", absl::StrCat(merging->id)}}));
     }

@@ -19,6 +19,8 @@ fulmar_library(fulmar_log HOT
     storage/recovery.cc
     replicas/replica_disks.cc
     replicated_log.cc
+    format/roster.cc
+    replicas/roster_keeper.cc
     storage/scrubber.cc
     replicas/segment_intake.cc
     format/segment_names.cc
@@ -61,7 +63,7 @@ fulmar_test(log_group_torture_test HOT OPTIMISED
   SRCS log_group_torture_test.cc
   DEPS fulmar_log_test_node)
 
-fulmar_test(log_contradictions_test SRCS replicas/contradictions_test.cc DEPS fulmar_log_test_node)
+fulmar_test(log_contradictions_test SRCS replicas/contradictions_test.cc log_roster_test.cc DEPS fulmar_log_test_node)
 
 fulmar_test(raft_state_test SRCS format/raft_state_test.cc DEPS fulmar_log fulmar_sim)
 

@@ -273,6 +273,7 @@ void LogImpl::OnRole(RaftRole role) {
   FailChange(lost);
   lease_.Drop();
   disks_.ForgetOthers();
+  roster_.ForgetHeard();
   laggards_.clear();
   store_giver_.ForgetAll();
   if (std::exchange(announced_term_, std::nullopt).has_value()) machine_.OnFollower(core_->Status().term);
@@ -543,6 +544,7 @@ void LogImpl::Tick() {
   WeighDisks();
   if (has_peers_ && !stopped_) {
     WatchDisk();
+    LogRoster();
     RenewLease();
     FollowBegin();
     store_giver_.ForgetIdle();

@@ -23,6 +23,7 @@
 #include "services/log/replicas/past_begins.h"
 #include "services/log/replicas/replica_disks.h"
 #include "services/log/replicas/replica_formats.h"
+#include "services/log/replicas/roster_keeper.h"
 #include "services/log/replicas/segment_intake.h"
 #include "services/log/replicas/store_giver.h"
 #include "services/log/replicas/store_intake.h"
@@ -125,6 +126,9 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void OfferStart();
   void FollowBegin();
   absl::Status LeavesMajority(const std::vector<MemberChange>& changes) const;
+  bool IsFromMember(const ReplicaMessage& message);
+  bool KeepsRoster() const { return machine_.FormatVersion() >= kFormatWithIdentities; }
+  void LogRoster();
   void SettleChange(LogIndex applied);
   void FailChange(const absl::Status& why);
   bool HandOver();
@@ -228,8 +232,10 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   struct Change {
     RaftCore::Place place;
     absl::AnyInvocable<void(absl::Status) &&> done;
+    bool is_of_roster = false;  // it changes nothing else, so a caller's change waits for it instead of being refused
   };
   std::optional<Change> change_;                 // of members, under way
+  RosterKeeper roster_{state_};
   std::optional<RaftReady> replacement_;         // says that the log begins anew; the rest of it waits
   LogCursor replaced_at_;                        // the first entry that followed; far segments may lie before it
   uint64_t replaced_ready_ = 0;                  // until it is durable, Raft must not hear that its begin is applied

@@ -119,6 +119,10 @@ void LogImpl::ApplyMembers(LogIndex index, Term term, std::string_view change) {
   state_.voters_outgoing = members->voters_outgoing;
   state_.learners_next = members->learners_next;
   state_.auto_leave = members->auto_leave;
+  // The change that ends a joint configuration has no roster.
+  if (const std::string roster = core_->DecodeConfChange(change).value_or(RaftConfChange()).context; !roster.empty())
+    state_.roster = ParseRoster(roster).value_or(state_.roster);
+  roster_.ForgetHeard();
   WriteState();
   OnPeers();
   SettleChange(index);

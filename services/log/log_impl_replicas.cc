@@ -18,6 +18,7 @@
 #include "services/log/format/histories.h"
 #include "services/log/log_impl.h"
 #include "services/log/replicas/contradictions.h"
+#include "services/log/replicas/raft_fields.h"
 
 namespace fulmar::log {
 namespace {
@@ -77,7 +78,7 @@ PastBegins::Begin LogImpl::BeginFor(uint64_t follower) const {
 
 void LogImpl::Send(const RaftMessage& message) {
   if (env_.transport == nullptr) return;
-  ReplicaMessage out{.to = message.to, .in_order = message.in_order, .raft = message.bytes};
+  ReplicaMessage out{.to = message.to, .in_order = message.in_order, .raft = message.bytes, .standing = roster_.StandingFor(message.to)};
   for (const RaftMessage::EntryRef& ref : message.entries) {
     if (ref.kind != RaftEntryKind::kPayload) continue;
     const Entry* const entry = FindToSend(ref.index);
@@ -121,6 +122,29 @@ bool LogImpl::DeniesAcknowledged(const ReplicaMessage& message) const {
   return std::any_of(peers.begin(), peers.end(), [&](const RaftPeer& peer) { return peer.id == rejection->from && rejection->last < peer.matched; });
 }
 
+bool LogImpl::IsFromMember(const ReplicaMessage& message) {
+  using Verdict = RosterKeeper::Verdict;
+  // It waits until the leader has taken it in anew.
+  if (last_index_.value == 0 && roster_.IsMeantForOtherFolder(message.standing)) return false;
+  // Raft only tells such a replica of this history's term, which stops it.
+  if (HasJumpedPast(state_.term, {eraftpb::NumberField(message.raft, eraftpb::Message::kTerm)}) && !roster_.IsOfHistory(message.standing)) return true;
+  const auto sender = static_cast<uint64_t>(eraftpb::NumberField(message.raft, eraftpb::Message::kFrom));
+  const Verdict verdict = roster_.Judge(sender, message.standing);
+  if (verdict == Verdict::kMember) {
+    if (role_ == RaftRole::kLeader) roster_.Hear(sender, message.standing);
+  } else if (verdict == Verdict::kReplaced) {
+    Fault(absl::DataLossError(absl::StrCat("replica ", options_.node_id, " of '", options_.shard_name, "' was started empty and filled again, while this folder was away. ",
+                                           "Switch this server off, or move its data folder away and give it an id that none has had")));
+    SchedulePump();
+  } else if (verdict == Verdict::kOtherHistory) {
+    FULMAR_LOG_EVERY(absl::Seconds(10), kError, "message_of_another_log", {{"shard", options_.shard_name}, {"replica", sender}, {"effect", "it is refused"}});
+  } else {
+    FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "replica_has_another_folder",
+                     {{"shard", options_.shard_name}, {"replica", sender}, {"effect", "it does not count; an empty one has itself taken in anew"}});
+  }
+  return verdict == Verdict::kMember;
+}
+
 void LogImpl::Step(ReplicaMessage message) {
   // A leader that stops still has to hear who has what.
   if (!started_ || stopped_ || !fault_.ok() || (stopping_ && role_ != RaftRole::kLeader)) return;
@@ -129,6 +153,7 @@ void LogImpl::Step(ReplicaMessage message) {
     Fault(same);
     return SchedulePump();
   }
+  if (!IsFromMember(message)) return;
   if (const absl::Status agrees = CheckAgreesWithCommitted(message, state_.term, tail_, next_apply_); !agrees.ok()) {
     Fault(agrees);
     return SchedulePump();
@@ -301,7 +326,7 @@ void LogImpl::OfferStart() {
   offered_start_ = start_;
   core_->Forget(start_->index);
   core_->BeginBehind(start_->index, start_->term);
-  core_->ProvideSnapshot(start_->index, core_->ConfState(), BeginOffer{*start_, state_.members_index}.Encode());
+  core_->ProvideSnapshot(start_->index, core_->ConfState(), BeginOffer{*start_, state_.members_index, state_.roster}.Encode());
 }
 
 void LogImpl::FollowBegin() {
@@ -328,6 +353,7 @@ void LogImpl::ReplaceLog() {
     state_.vote = replacement_->hard_state->vote;
   }
   state_.members_index = offer->members_index;
+  state_.roster = offer->roster;
   state_.voters = snapshot.conf_state.voters;
   state_.learners = snapshot.conf_state.learners;
   state_.voters_outgoing = snapshot.conf_state.voters_outgoing;
@@ -402,11 +428,12 @@ ReplicaGroup LogImpl::Replicas() const {
   ReplicaGroup group{.own = options_.node_id,
                      .leader = leader,
                      .term = state_.term,
+                     .history = state_.roster.history,
                      .has_log = last_index_.value > 0,
                      .offered_log = segment_intake_.waiting(),
                      .following = leader != 0 && leader != options_.node_id && fault_.ok() && !store_intake_.active() &&
                                   last_index_.value > 0 && leader_applied_.value - LastApplied().value <= kMaxLagOfFollowers,
-                     .changing = change_.has_value() || !state_.voters_outgoing.empty(),
+                     .changing = (change_.has_value() && !change_->is_of_roster) || !state_.voters_outgoing.empty(),
                      .older_replica = formats_.OlderThan(machine_.NewestStoreFormat(), state_, leader)};
   for (const RaftPeer& peer : core_->Peers())
     group.replicas.push_back({.id = peer.id,
@@ -439,6 +466,12 @@ void LogImpl::ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocabl
     env_.shard.Post([done = std::move(done), why = std::move(why)]() mutable { std::move(done)(std::move(why)); });
   };
   if (!Announced() || stopping_) return fail(errors::HaNotAvailable(absl::StrCat("shard '", options_.shard_name, "' has no leader here")));
+  if (change_.has_value() && std::exchange(change_->is_of_roster, false)) {
+    change_->done = [this, changes = std::move(changes), done = std::move(done)](const absl::Status& logged) mutable {
+      logged.ok() ? ChangeMembers(std::move(changes), std::move(done)) : std::move(done)(logged);
+    };
+    return;
+  }
   if (change_.has_value()) return fail(absl::UnavailableError("another change of members is under way"));
   if (env_.transport == nullptr) return fail(absl::InvalidArgumentError("this replica cannot reach others"));
   RaftConfChange change;
@@ -458,10 +491,22 @@ void LogImpl::ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocabl
     change.items.push_back({type, item.id});
   }
   if (const absl::Status able = LeavesMajority(changes); !able.ok()) return fail(able);
+  if (KeepsRoster()) {
+    const absl::StatusOr<Roster> roster = roster_.After(changes, env_.random.Next());
+    if (!roster.ok()) return fail(roster.status());
+    change.context = EncodeRoster(*roster);
+  }
   const absl::StatusOr<RaftCore::Place> place = core_->ProposeConfChange(change);
   if (!place.ok()) return fail(place.status());
   change_ = Change{*place, std::move(done)};
   SchedulePump();
+}
+
+// With a change of members that leaves them as they are. If it is refused, the next tick tries again.
+void LogImpl::LogRoster() {
+  if (!Announced() || !roster_.HasNews() || !KeepsRoster() || change_.has_value() || space_.exhausted()) return;
+  ChangeMembers({{.kind = MemberChange::Kind::kAddVoter, .id = options_.node_id}}, [](const absl::Status&) {});
+  if (change_.has_value()) change_->is_of_roster = true;
 }
 
 // A change through a joint configuration is done when that is left, which the Raft core sees to.

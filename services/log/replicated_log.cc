@@ -32,7 +32,7 @@ absl::Status CheckOptions(const LogOptions& options) {
 }
 
 absl::StatusOr<std::unique_ptr<RaftStateFile>> OpenState(common::Files& files, const LogOptions& options,
-                                                         const AppliedPoint& applied) {
+                                                         const AppliedPoint& applied, uint64_t new_folder) {
   const std::string path = RaftStatePath(options.dir);
   FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(path));
   if (!exists) {
@@ -43,7 +43,7 @@ absl::StatusOr<std::unique_ptr<RaftStateFile>> OpenState(common::Files& files, c
       return absl::DataLossError(absl::StrCat(
           path, " is missing, but ", segments ? SegmentsDir(options.dir) + " holds segments" : "the index is not empty",
           "; restore the whole data folder from a backup"));
-    RaftState fresh{.shard_name = options.shard_name, .node_id = options.node_id, .voters = options.voters};
+    RaftState fresh{.shard_name = options.shard_name, .node_id = options.node_id, .voters = options.voters, .folder = new_folder};
     std::sort(fresh.voters.begin(), fresh.voters.end());
     FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<RaftStateFile> file, RaftStateFile::Create(files, path, std::move(fresh)));
     FULMAR_RETURN_IF_ERROR(files.SyncDir(options.dir));
@@ -101,7 +101,8 @@ absl::StatusOr<std::unique_ptr<ReplicatedLog>> ReplicatedLog::Open(LogOptions op
   FULMAR_RETURN_IF_ERROR(env.files.MakeDirs(SegmentsDir(options.dir)));
   LogImpl::Parts parts;
   FULMAR_ASSIGN_OR_RETURN(parts.lock, env.files.Lock(LockPath(options.dir)));
-  FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<RaftStateFile> state_file, OpenState(env.files, options, applied));
+  const uint64_t chance = env.random.Next();
+  FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<RaftStateFile> state_file, OpenState(env.files, options, applied, chance | 1));
   parts.state = state_file->state();
   if (parts.state.replaced_by.has_value()) {  // the process ended meanwhile
     FULMAR_RETURN_IF_ERROR(
@@ -109,11 +110,15 @@ absl::StatusOr<std::unique_ptr<ReplicatedLog>> ReplicatedLog::Open(LogOptions op
     FULMAR_RETURN_IF_ERROR(state_file->Write(parts.state));
   }
   FULMAR_ASSIGN_OR_RETURN(parts.recovered, RecoverSegments(env.files, options, parts.state, applied));
+  if (parts.state.folder == 0) {  // restored, or of an earlier version
+    parts.state.folder = chance | 1;
+    FULMAR_RETURN_IF_ERROR(state_file->Write(parts.state));
+  }
   CommitNote::Recover(env.files, options.dir, parts.state, parts.recovered);
 
   const RaftOptions raft_options{
       .node_id = options.node_id,
-      .election_seed = env.random.Next(),
+      .election_seed = chance,
       // To Raft, what is known to be committed is as good as applied; LogImpl applies it from the files.
       .applied = std::max(parts.recovered.before.index, applied.index),
       .election_ticks = options.election_ticks,

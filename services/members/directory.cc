@@ -149,6 +149,11 @@ bool Directory::IsStranger(const v1::Card& card) const {
   return has_other_log || (cluster_ != 0 && card.cluster() != 0 && card.cluster() != cluster_);
 }
 
+// In the first seconds of a cluster, some of its processes do not know its identity yet.
+bool Directory::MayBeOwnReplica(const v1::Card& card) const {
+  return card.replica() != 0 && card.role() == role() && card.log() == options_.self.log() && !IsStranger(card);
+}
+
 uint64_t Directory::CommonestCluster(const std::set<std::string>& addresses) const {
   std::map<uint64_t, int> votes;
   for (const std::string& address : addresses) {
@@ -162,7 +167,7 @@ uint64_t Directory::CommonestCluster(const std::set<std::string>& addresses) con
 std::set<std::string> Directory::PlacesOfOwnId() const {
   std::set<std::string> places;
   for (const auto& [address, answer] : AnswersOf(role())) {
-    if (!answer.card || !IsOwnReplica(*answer.card)) continue;
+    if (!answer.card || !MayBeOwnReplica(*answer.card)) continue;
     for (const v1::Member& member : answer.card->members()) {
       if (member.id() == options_.self.replica() && IsAddress(member.address())) places.insert(member.address());
     }
@@ -174,7 +179,7 @@ std::optional<std::string> Directory::OwnerOfId() const {
   for (const std::string& address : PlacesOfOwnId()) {
     if (!answers_.contains(address)) return std::nullopt;
     const v1::Card* const card = CardAt(address, role());
-    if (card == nullptr || !IsOwnReplica(*card) || card->process() == options_.self.process()) continue;
+    if (card == nullptr || !MayBeOwnReplica(*card) || card->process() == options_.self.process()) continue;
     if (card->replica() == options_.self.replica() && !card->members().empty()) return address;
   }
   return "";
@@ -201,6 +206,7 @@ v1::Card Directory::card() const {
   card.set_cluster(cluster_);
   card.set_proposed_cluster(proposed_cluster_);
   card.set_log_identity(log_.identity);
+  card.set_history(log_.history);
   card.set_term(log_.term);
   card.set_leads(log_.leader != 0 && log_.leader == card.replica());
   for (const uint64_t id : log_.members) {
@@ -261,6 +267,9 @@ void Directory::Take(Answers answers, uint64_t random) {
     if (std::ranges::count(forgotten_registries_, HostOf(address), HostOf) > 0) own_.DoNotExpect(id);
   }
   own_.Take(of_own_role, [this](const v1::Card& card) { return IsOwnReplica(card); });
+  for (const auto& [address, answer] : of_own_role) {
+    if (answer.card && IsStranger(*answer.card)) own_.DropStranger(address);
+  }
   if (role() != v1::ROLE_REGISTRY) TakeRegistries();
   std::map<std::string, int> useless;
   for (const auto& [address, answer] : of_own_role) {
@@ -279,6 +288,7 @@ void Directory::AgreeOnCluster(uint64_t random) {
   for (const auto& [id, address] : own_.all()) {
     const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
     if (card == nullptr || card->role() != v1::ROLE_OFFSET || card->replica() != id) continue;
+    if (card->history() != 0 && log_.history != 0 && card->history() != log_.history) continue;
     // A server that has run alone has a log of its own, whatever its list names.
     if (knows_log_ && (log_.members.empty() || log_.members.contains(id))) others.insert(address);
     if (log_.voters.contains(id)) proposals.push_back(card->proposed_cluster());

@@ -39,7 +39,7 @@ class Directory {
   // What Raft says about the log of this process.
   struct OwnLog {
     uint64_t identity = 0;  // of a shard's log
-    uint64_t term = 0, leader = 0;
+    uint64_t term = 0, leader = 0, history = 0;
     std::set<uint64_t> members = {}, voters = {};  // empty while it has no entry
   };
   void Know(OwnLog log);
@@ -90,6 +90,7 @@ class Directory {
   bool IsOfCluster(const v1::Card& card) const { return cluster_ != 0 && card.cluster() == cluster_; }
   bool IsOffsetReplica(const v1::Card& card) const { return card.role() == v1::ROLE_OFFSET && IsOfCluster(card); }
   bool IsStranger(const v1::Card& card) const;
+  bool MayBeOwnReplica(const v1::Card& card) const;
   // The identity that most replicas of the offset service at these addresses have; 0: none has one.
   uint64_t CommonestCluster(const std::set<std::string>& addresses) const;
   // Where the other replicas believe the member with this process's id to be.

@@ -162,6 +162,29 @@ TEST_F(DirectoryTest, EmptyReplicaFindsTheOwnerOfItsIdAsLongAsThatAnswers) {
   EXPECT_EQ(empty.OwnerOfId(), "");
 }
 
+TEST_F(DirectoryTest, EmptyReplicaFindsThatOwnerBeforeThatKnowsItsCluster) {
+  const std::string stored = "cluster: 4711";
+  Directory& empty = StartOffset("new:2", 2, {{1, "o:1"}, {2, "new:2"}}, stored);
+  empty.Know({});
+
+  for (int round = 0; round < 3; ++round) RoundOf(empty);
+
+  ASSERT_EQ(At("o:2").cluster(), 0);
+  EXPECT_EQ(empty.OwnerOfId(), "o:2");
+}
+
+TEST_F(DirectoryTest, StrangerThatCalledBeforeTheClusterHadAnIdentityIsForgotten) {
+  Directory& alone = StartOffset("a:7", 7, {{2, "o:2"}, {7, "a:7"}});
+  alone.Know({.term = 1, .leader = 7, .members = {7}, .voters = {7}});
+  RoundOf(alone);
+  RoundOf(At("o:2"));
+  ASSERT_THAT(At("o:2").replicas(), testing::Contains(Pair(7, "a:7")));
+
+  Settle();
+
+  EXPECT_THAT(At("o:2").replicas(), testing::Not(testing::Contains(Pair(7, "a:7"))));
+}
+
 TEST_F(DirectoryTest, ServerThatHasRunAloneTakesNoIdentityFromAClusterInItsList) {
   Settle();
   Directory& alone = StartOffset("a:7", 7, {{2, "o:2"}, {3, "o:3"}, {7, "a:7"}});

@@ -73,11 +73,16 @@ void LogAddresses::Take(const Answers& answers, absl::FunctionRef<bool(const v1:
   DropGone(answers);
 }
 
+void LogAddresses::DropStranger(const std::string& address) {
+  if (members_.empty()) return;
+  std::erase_if(addresses_, [&](const auto& replica) { return replica.second == address && !IsMissed(replica.first); });
+}
+
 void LogAddresses::DropGone(const Answers& answers) {
   if (members_.empty()) return;
   std::erase_if(addresses_, [&](const auto& replica) {
     const auto& [id, address] = replica;
-    if (id == own_ || members_.contains(id) || expected_.contains(id) || answering_.contains(id)) return false;
+    if (IsMissed(id) || answering_.contains(id)) return false;
     const auto answer = answers.find(address);
     return answer != answers.end() && !answer->second.silence.empty();
   });

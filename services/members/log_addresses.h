@@ -51,9 +51,12 @@ class LogAddresses {
   std::set<std::string> ToAsk() const;
   // `is_replica` says whether a card is that of a replica of this log.
   void Take(const Answers& answers, absl::FunctionRef<bool(const v1::Card&)> is_replica);
+  // It may have passed for a replica that waits to be added, while either side did not know its cluster.
+  void DropStranger(const std::string& address);
 
  private:
   void Hint(uint64_t id, const std::string& address);
+  bool IsMissed(uint64_t id) const { return id == own_ || members_.contains(id) || expected_.contains(id); }
   void DropGone(const Answers& answers);
 
   uint64_t own_ = 0;

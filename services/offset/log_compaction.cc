@@ -94,6 +94,7 @@ absl::Status LogCompaction::Add(std::string_view key, std::string_view value, Ch
     }
     case 'v': chunk.records.push_back({RecordType::kClusterFormat, std::string(stored.body)}); break;
     case kRecoveryKey[0]: chunk.records.push_back({RecordType::kRecovery, std::string(stored.body)}); break;
+    case index::kSightingKind: chunk.records.push_back({RecordType::kSighting, std::string(stored.body)}); break;
     case 'k': chunk.records.push_back({RecordType::kClaim, std::string(stored.body)}); break;
     case 'n': chunk.records.push_back({RecordType::kDefinitionCounters, std::string(stored.body)}); break;
     default: return absl::DataLossError("the offset index holds a key of an unknown kind");

@@ -314,7 +314,9 @@ template PlanResult Names::TakeBack(const GroupDefinition&, DefinitionCounters&)
 
 index::DeletedRow Names::RowOf(const Ref& ref) const {
   const index::Deleted& deleted = host_.state.deleted().rows().at(ref);
-  return {.what = ref, .time = deleted.time, .until = deleted.until, .awaited = Awaited(ref)};
+  const bool has_channels =
+      ref.kind == Ref::kTopic && host_.state.FindTopic(static_cast<uint32_t>(ref.id))->type == index::TopicType::kLite;
+  return {ref, deleted.time, deleted.until, Awaited(ref), has_channels};
 }
 
 std::vector<index::DeletedRow> Names::List() const {

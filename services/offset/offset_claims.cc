@@ -43,7 +43,7 @@ void OffsetCore::BeginLeadership() {
   holders_.clear();
   leadership_ = std::max<uint64_t>(1, env_.random.Next());
   leads_since_ = env_.clock.Steady();
-  leads_from_ = applied_;
+  changed_ = applied_;
 }
 
 std::string OffsetCore::RowsOf(const ShardLog& shard) const {
@@ -140,9 +140,10 @@ void OffsetCore::AppendClaim(ShardLog shard, Term term, index::Done<std::vector<
     return std::move(done)(std::move(refused));
   }
   TakeFormatOf(shard);
-  recovery_.OnClaim(shard, term);
+  recovery_.OnClaim(shard, term, leadership_);
   StoreRecovery(shard.format_version,
                 [](const absl::Status&) {});  // in front of the claim, which makes the log a known one
+  StoreSighting(shard.name);
   const std::string rows = RowsOf(shard);
   const Term newest = ProjectedClaim(rows).value_or(term);
   holders_[shard.name] = {.log = shard.log,
@@ -249,8 +250,7 @@ void OffsetCore::Renew(ShardLog shard, Term term, index::StoreMark seen, index::
     if (!status.ok()) return std::move(done)(std::move(status));
     status = CheckWriter(shard, term).status();
     if (absl::IsFailedPrecondition(status)) return std::move(done)(std::move(status));
-    // Whoever leads has all that earlier leaders answered for, unless it was started with other data.
-    if (seen.leadership != 0 && seen.leadership != leadership_ && seen.position > leads_from_.value) {
+    if (seen.leadership != 0 && seen.leadership != leadership_ && recovery_.BeganBelow({seen.position})) {
       // The recovery lasts at least until this shard has reported. Otherwise, what it gives back would count as another
       // loss.
       recovery_.OnShardsNamed({shard.name});
@@ -267,7 +267,9 @@ void OffsetCore::Renew(ShardLog shard, Term term, index::StoreMark seen, index::
     }
     StoreRecovery(shard.format_version, [](const absl::Status&) {});  // The next call repeats what fails.
     if (!status.ok()) return std::move(done)(std::move(status));
-    index::StoreMark mark{.leadership = leadership_, .position = applied_.value, .shards = ShardsInUse()};
+    StoreSighting(shard.name);
+    index::StoreMark mark{
+        .leadership = leadership_, .position = changed_.value, .shards = ShardsInUse(), .term = recovery_.term()};
     for (std::string& awaited : recovery_.Awaited()) {
       if (!ProjectedClaim(awaited).has_value()) mark.shards.push_back(std::move(awaited));
     }

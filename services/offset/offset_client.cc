@@ -40,6 +40,9 @@ void SetClaimant(Request& request, index::ShardLog shard, Term term, const std::
   request.mutable_format()->set_newest(shard.newest_format_version);
   request.mutable_format()->set_is_empty(shard.is_empty);
   request.mutable_format()->set_applied(shard.applied.value);
+  request.mutable_format()->set_leadership(shard.leadership);
+  request.mutable_format()->set_position(shard.position.value);
+  request.mutable_format()->set_sighting(index::Encode(shard.of_store));
 }
 
 template <class T>
@@ -191,7 +194,8 @@ void OffsetClient::Renew(index::ShardLog shard, Term term, index::StoreMark seen
       [done = std::move(done)](absl::StatusOr<v1::RenewClaimResponse> response) mutable {
         if (!response.ok()) return std::move(done)(response.status());
         std::move(done)(index::StoreMark{
-            .leadership = response->leadership(), .position = response->position(), .shards = {response->shards().begin(), response->shards().end()}});
+            .leadership = response->leadership(), .position = response->position(), .shards = {response->shards().begin(), response->shards().end()},
+            .term = {response->term()}});
       },
       Calls::Patience::kNone);  // repeated anyway
 }

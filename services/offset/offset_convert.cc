@@ -37,6 +37,7 @@ v1::ListDeletedResponse ToProto(const std::vector<index::DeletedRow>& rows) {
     out.set_time_us(absl::ToUnixMicros(row.time));
     out.set_until_us(absl::ToUnixMicros(row.until));
     out.mutable_awaited()->Assign(row.awaited.begin(), row.awaited.end());
+    out.set_has_channels(row.has_channels);
   }
   return proto;
 }
@@ -44,7 +45,7 @@ v1::ListDeletedResponse ToProto(const std::vector<index::DeletedRow>& rows) {
 std::vector<index::DeletedRow> FromProto(const v1::ListDeletedResponse& proto) {
   std::vector<index::DeletedRow> rows;
   for (const v1::ListDeletedResponse::Row& row : proto.rows()) {
-    rows.push_back({FromProto(row.what()), index::TimeFromMicros(row.time_us()), index::TimeFromMicros(row.until_us()), {row.awaited().begin(), row.awaited().end()}});
+    rows.push_back({FromProto(row.what()), index::TimeFromMicros(row.time_us()), index::TimeFromMicros(row.until_us()), {row.awaited().begin(), row.awaited().end()}, row.has_channels()});
   }
   return rows;
 }

@@ -115,6 +115,7 @@ void OffsetCore::Apply(const log::AppliedEntry& entry) {
   };
   if (absl::Status status = state_.Apply(entry, publish); !status.ok()) return OnFault(status);
   applied_ = entry.end;
+  if (log::SaysMoreThanSightings(entry)) changed_ = entry.end;
   SweepSoon();
   format_version_ = FormatVersionOrZero();
   if (entry.end < next_compaction_check_ || phase_ != Phase::kLeading) return;
@@ -140,7 +141,7 @@ void OffsetCore::OnLeader(Term term) {
   kShardThread.AssertHeld(env_.shard);
   if (phase_ == Phase::kStopping || phase_ == Phase::kBroken) return;
   BeginLeadership();
-  recovery_.BeginLeadership(term);
+  recovery_.BeginLeadership(term, applied_);
   names_.BeginLeadership();
   SetPhase(Phase::kLeading, absl::OkStatus());
 }

@@ -167,6 +167,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void OnFollower(Term term) override;
   void OnFault(const absl::Status& why) override;
   void OnSpace(bool exhausted) override;
+  uint32_t FormatVersion() const override { return format_version_; }
   bool TakesEntries() const override { return !env_.kv.overfull(); }
   void OnLease() override;
   void OnLeaderBegin(LogPosition begin) override;
@@ -269,6 +270,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void RemindSome(std::shared_ptr<Reminder> reminder);
   // Writes what has changed in `recovery_`, if the format version allows that. A claimant's version may be ahead of the state's.
   void StoreRecovery(uint32_t format_version, WithStatus done) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  // The same for what `recovery_` has last seen of this shard. The next call repeats what fails.
+  void StoreSighting(const std::string& shard) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   template <class Definition>
   void TakeBack(Definition given, WithStatus done) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // A shard has given back one that this service did not know.
@@ -356,7 +359,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   absl::btree_map<std::string, ShardHolder> holders_ ABSL_GUARDED_BY(common::kShardThread);  // by shard; as heard since this replica leads
   uint64_t leadership_ ABSL_GUARDED_BY(common::kShardThread) = 0;                             // drawn for each
   absl::Duration leads_since_ ABSL_GUARDED_BY(common::kShardThread);
-  LogPosition leads_from_ ABSL_GUARDED_BY(common::kShardThread);
+  LogPosition changed_ ABSL_GUARDED_BY(common::kShardThread);  // as in a Sighting
 
   std::deque<DefinitionRequest> definition_requests_ ABSL_GUARDED_BY(common::kShardThread);
   std::vector<DefinitionRequest> waiting_for_shards_ ABSL_GUARDED_BY(common::kShardThread);

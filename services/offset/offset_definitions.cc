@@ -51,6 +51,10 @@ std::optional<index::EarlierPlaces> EarlierPlacesAfter(const TopicDefinition& no
   return index::EarlierPlaces{.queues = now.queues, .shards = now.shards};
 }
 
+bool NumbersNewChannels(const TopicDefinition& topic, uint32_t format_version) {
+  return topic.type == index::TopicType::kLite && format_version >= kFormatWithChannelRuns;
+}
+
 absl::Status CheckChannelsKeepQueues(const TopicDefinition& now, const TopicDefinition& topic) {
   if (now.type != index::TopicType::kLite && topic.type != index::TopicType::kLite) return absl::OkStatus();
   // A client that came first has created it as mixed. AdminHandler has seen that it is empty.
@@ -220,6 +224,7 @@ PlanResult OffsetCore::PlanEnsureTopic(TopicDefinition topic, size_t max, Defini
   topic.has_broadcasters = topic.has_ordered_listeners = false;
   topic.keys_moved = absl::UnixEpoch();
   topic.earlier.reset();
+  topic.numbers_channels = NumbersNewChannels(topic, state_.format_version());
   FULMAR_RETURN_IF_ERROR(CheckShards(topic, /*now=*/{}));
   topic.topic_id = NewTopicId(counters.next_topic_id++);
   if (topic.shards.empty()) {
@@ -271,6 +276,7 @@ PlanResult OffsetCore::PlanUpdateTopic(TopicDefinition topic, DefinitionCounters
   const bool moves_keys = index::SpreadsKeysAnew(*now, topic) || index::MovesBack(*now, topic);
   topic.keys_moved = moves_keys && state_.format_version() >= kFormatWithKindsOfReaders ? Stamp(env_.clock) : now->keys_moved;
   topic.earlier = EarlierPlacesAfter(*now, topic);
+  topic.numbers_channels = topic.type == now->type ? now->numbers_channels : NumbersNewChannels(topic, state_.format_version());
   topic.version = now->version;
   topic.created = now->created;
   if (topic == *now) return std::nullopt;

@@ -135,6 +135,9 @@ index::ShardLog LogOf(const Request& request) {
   log.newest_format_version = FormatVersionOf(request.format().newest());
   log.is_empty = request.format().is_empty();
   log.applied = {request.format().applied()};
+  log.leadership = request.format().leadership();
+  log.position = {request.format().position()};
+  log.of_store = index::DecodeSighting(request.format().sighting()).value_or(index::Sighting());
   return log;
 }
 
@@ -236,6 +239,7 @@ void OffsetHandler::RenewClaim(common::UnaryCall* call, const v1::RenewClaimRequ
                     if (mark.ok()) {
                       response->set_leadership(mark->leadership);
                       response->set_position(mark->position);
+                      response->set_term(mark->term.value);
                       response->mutable_shards()->Assign(mark->shards.begin(), mark->shards.end());
                     }
                     call->Finish(ToGrpc(mark.status(), call->context()));

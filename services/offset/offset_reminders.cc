@@ -121,6 +121,18 @@ void OffsetCore::StoreRecovery(uint32_t format_version, WithStatus done) {
   });
 }
 
+void OffsetCore::StoreSighting(const std::string& shard) {
+  const auto stored = state_.sightings().find(shard);
+  const bool is_stored = stored != state_.sightings().end() && stored->second == *recovery_.SightingOf(shard);
+  if (is_stored || state_.format_version() < kFormatWithIdentities) return;
+  PassGate([this, shard](const absl::Status& gate) {
+    kShardThread.AssertHeld(env_.shard);
+    const index::Sighting* const sighting = recovery_.SightingOf(shard);
+    if (gate.ok() && sighting != nullptr)
+      Append(log::RecordType::kSighting, index::Encode(*sighting), [](const absl::Status&) {});
+  });
+}
+
 void OffsetCore::NoteLost(const TopicDefinition& topic) {
   recovery_.OnOwnLoss();
   recovery_.OnShardsNamed(index::HoldersOf(topic));

@@ -129,6 +129,10 @@ absl::Status OffsetState::LoadOne(std::string_view key, std::string_view value) 
       FULMAR_ASSIGN_OR_RETURN(recovery_, DecodeRecoveryRecord(stored.body));
       break;
     }
+    case index::kSightingKind: {
+      FULMAR_ASSIGN_OR_RETURN(sightings_[name], index::DecodeSighting(stored.body));
+      break;
+    }
     case 'n': {
       FULMAR_ASSIGN_OR_RETURN(const DefinitionCounters counters, DecodeCountersRecord(stored.body));
       counters_ = {counters, stored.position};
@@ -384,6 +388,12 @@ absl::Status OffsetState::ApplyRecord(const log::AppliedRecord& record) {
     case RecordType::kRecovery: {
       FULMAR_ASSIGN_OR_RETURN(recovery_, DecodeRecoveryRecord(body));
       batch_.Put(kRecoveryKey, EncodeStored(record.position, body));
+      return absl::OkStatus();
+    }
+    case RecordType::kSighting: {
+      FULMAR_ASSIGN_OR_RETURN(const index::Sighting sighting, index::DecodeSighting(body));
+      sightings_[sighting.shard] = sighting;
+      batch_.Put(index::SightingKey(sighting.shard), EncodeStored(record.position, body));
       return absl::OkStatus();
     }
     case RecordType::kLedgerEntry: {

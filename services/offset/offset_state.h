@@ -54,7 +54,7 @@ class OffsetState {
   // For work that is too long for the shard: a copy of the definitions as they are now, to be made on any thread. `kinds` are first bytes of the index's keys.
   // The copy reads progress from the index as it is later.
   using Copy = absl::AnyInvocable<absl::StatusOr<std::unique_ptr<const OffsetState>>() &&>;
-  static constexpr std::string_view kAllKinds = "Rgknstvx";
+  static constexpr std::string_view kAllKinds = "RWgknstvx";
   Copy CopyOf(std::string_view kinds) const;
 
   // Applies one entry; calls `publish` for each change of a definition, in order, after the index has the entry.
@@ -94,6 +94,7 @@ class OffsetState {
   std::vector<std::string> UnknownHolders() const;
   bool HasTopicsOn(std::string_view shard) const { return topics_of_shard_.contains(shard); }
   const RecoveryRecord& recovery() const { return recovery_; }
+  const std::map<std::string, index::Sighting>& sightings() const { return sightings_; }  // by shard
   // The first log that had the name of a shard, if any has said which it is; whether this one ever had it (offset_claims.cc).
   std::optional<uint64_t> FirstLogOf(std::string_view shard) const;
   bool KnowsLog(const index::ShardLog& shard) const;
@@ -173,6 +174,7 @@ class OffsetState {
   index::SubscriptionTable subscriptions_;
   index::StoredFormat format_;
   RecoveryRecord recovery_;
+  std::map<std::string, index::Sighting> sightings_;
 };
 
 // What stands for one log among the shards that bear `shard`'s name; no shard can have such a name.

@@ -1,60 +1,90 @@
 #include "services/offset/recovery.h"
 
+#include <algorithm>
 #include <cstdlib>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/log/format/histories.h"
 
 namespace fulmar::offset {
 namespace {
 
+using enum RecoveryPhase;
+
 // A second restore of one backup can have a lower term than the first.
 bool WasRestoredSince(Term earlier, Term now) {
   return now.value >= log::kTermsAhead && std::abs(now.value - earlier.value) >= log::kTermsOfHistory;
 }
 
+bool IsSameLeader(const index::Sighting& last, const index::ShardLog& shard, Term term) {
+  return last.log == shard.log && last.term == term && last.leadership == shard.leadership;
+}
+
+const index::Sighting* FindSighting(const std::map<std::string, index::Sighting>& all, const std::string& shard) {
+  const auto found = all.find(shard);
+  return found == all.end() ? nullptr : &found->second;
+}
+
 }  // namespace
 
-void Recovery::BeginLeadership(Term term) {
+void Recovery::BeginLeadership(Term term, LogPosition end_of_log) {
   term_ = term;
+  leads_from_ = end_of_log;
   reported_.clear();
   last_calls_.clear();
   record_ = state_.recovery();
   if (WasRestoredSince(record_.restored_in, term)) {
     record_.restored_in = term;
-    record_.knows_why = true;
     record_.losses.erase(own_name_);
-    Await(state_.Shards());
+    Await(state_.Shards(), kRecovering);
   }
-  Await(state_.UnknownHolders());
+  Await(state_.UnknownHolders(), kInDoubt);
 }
 
-void Recovery::OnClaim(const index::ShardLog& shard, Term term) {
+Recovery::Claimant Recovery::KindOf(const index::ShardLog& shard) const {
+  if (record_.given_up.contains(shard.name)) return Claimant::kGivenUp;
+  if (state_.ClaimOf(shard.name).has_value()) return Claimant::kKnown;
+  // Version 0.1.0 does not say whether it is empty. So it is taken for new, unless a loss is already known.
+  const bool is_silent_on_it = shard.newest_format_version < kFormatWithSubscriptions;
+  return shard.is_empty || (is_silent_on_it && Awaited().empty()) ? Claimant::kNew : Claimant::kUnknown;
+}
+
+void Recovery::OnClaim(const index::ShardLog& shard, Term term, uint64_t own_leadership) {
   LookForLoss(shard, term);
   OnCall(shard, term);
-  const bool is_back = record_.given_up.erase(shard.name) > 0;
   // The first release names no log, and has no report to wait for.
   if (shard.log == 0) return OnReported(shard.name);
-  // Version 0.1.0 does not say whether it is empty. So it is taken for new, unless a loss is already known.
-  const bool may_be_new =
-      shard.is_empty || (shard.newest_format_version < kFormatWithSubscriptions && Awaited().empty());
-  if (!is_back && (may_be_new || state_.ClaimOf(shard.name).has_value())) return;
-  record_.knows_why = record_.knows_why || is_back;
-  reported_.erase(shard.name);
-  Await({shard.name});
+  if (const Claimant claimant = KindOf(shard); claimant == Claimant::kGivenUp || claimant == Claimant::kUnknown) {
+    record_.given_up.erase(shard.name);
+    reported_.erase(shard.name);
+    Await({shard.name}, claimant == Claimant::kGivenUp ? kRecovering : kInDoubt);
+  }
+  // What a restored shard has stored may be about data that the service has lost long ago.
+  const index::Sighting& seen = shard.of_store;
+  if (seen.leadership == own_leadership || !BeganBelow(seen.position) || reported_.contains(shard.name) ||
+      WasRestoredSince(seen.term, term_) || WasRestoredSince(seen.noted_in, term))
+    return;
+  Await({shard.name}, kInDoubt);
+  OnOwnLoss();
 }
 
 void Recovery::OnCall(const index::ShardLog& shard, Term term) {
-  last_calls_[shard.name] = {shard.log, term, shard.applied};
+  index::Sighting& last = last_calls_[shard.name];
+  LogPosition position = shard.leadership != 0 ? shard.position : shard.applied;
+  if (IsSameLeader(last, shard, term)) position = std::max(position, last.position);  // Calls overtake each other.
+  last = {.shard = shard.name, .log = shard.log, .leadership = shard.leadership, .term = term, .position = position};
 }
+
+const index::Sighting* Recovery::SightingOf(const std::string& shard) const { return FindSighting(last_calls_, shard); }
 
 void Recovery::OnShardsNamed(const std::vector<std::string>& shards) {
   for (const std::string& shard : shards) {
     if (state_.ClaimOf(shard).has_value() || last_calls_.contains(shard) || record_.given_up.contains(shard)) continue;
-    Await({shard});  // This comes first, because a recovery that awaits nobody is over at once.
+    Await({shard}, kInDoubt);  // This comes first, because a recovery that awaits nobody is over at once.
     OnOwnLoss();
   }
 }
@@ -67,8 +97,8 @@ void Recovery::OnReported(const std::string& shard) {
 }
 
 void Recovery::OnOwnLoss() {
-  if (!std::exchange(record_.knows_why, true)) NoteLoss(own_name_, term_, /*lost_log=*/0);
-  Await(state_.Shards());
+  if (record_.phase != kRecovering) NoteLoss(own_name_, term_, /*lost_log=*/0);
+  Await(state_.Shards(), kRecovering);
 }
 
 absl::Status Recovery::Accept(const std::string& log) {
@@ -103,11 +133,18 @@ absl::Status Recovery::CheckMayChange() const {
       absl::StrJoin(awaited, "', '"), "' has not reported what it knows. ", advice));
 }
 
-void Recovery::Await(const std::vector<std::string>& shards) {
+void Recovery::Await(const std::vector<std::string>& shards, RecoveryPhase phase) {
   for (const std::string& shard : shards) {
     if (!reported_.contains(shard) && !record_.given_up.contains(shard)) record_.awaited.insert(shard);
   }
+  if (phase > record_.phase && !Awaited().empty()) Enter(phase);
   EndIfNobodyIsAwaited();
+}
+
+void Recovery::Enter(RecoveryPhase phase) {
+  FULMAR_CHECK(phase == kSettled ? record_.phase != kSettled : phase > record_.phase, "a recovery never steps back");
+  FULMAR_CHECK((phase == kSettled) == record_.awaited.empty(), "it lasts exactly while a shard is awaited");
+  record_.phase = phase;
 }
 
 void Recovery::LookForLoss(const index::ShardLog& shard, Term term) {
@@ -117,16 +154,17 @@ void Recovery::LookForLoss(const index::ShardLog& shard, Term term) {
     return;
   }
   if (!state_.HasTopicsOn(shard.name)) return;
-  const auto found = last_calls_.find(shard.name);
-  if (found == last_calls_.end() || found->second.log == 0) {
+  const index::Sighting* last = SightingOf(shard.name);
+  if (last == nullptr) last = FindSighting(state_.sightings(), shard.name);
+  if (last == nullptr || last->log == 0) {
     if (!state_.KnowsLog(shard)) NoteLoss(shard.name, term, state_.FirstLogOf(shard.name).value_or(0));
     return;
   }
-  const LastCall& last = found->second;
-  if (shard.log != last.log) return NoteLoss(shard.name, term, last.log);
-  // Within one term, a claim may have been overtaken by a later call. Version 0.2.0 says no position.
-  const bool is_shorter = term != last.term && shard.applied != LogPosition() && shard.applied < last.applied;
-  if (is_shorter && !WasRestoredSince(last.term, term)) NoteLoss(shard.name, term, /*lost_log=*/0);
+  if (shard.log != last->log) return NoteLoss(shard.name, term, last->log);
+  // Version 0.3.0 says only how far it has applied, and 0.2.0 says no position.
+  const LogPosition position = shard.leadership != 0 && last->leadership != 0 ? shard.position : shard.applied;
+  const bool is_shorter = !IsSameLeader(*last, shard, term) && position != LogPosition() && position < last->position;
+  if (is_shorter && !WasRestoredSince(last->term, term)) NoteLoss(shard.name, term, /*lost_log=*/0);
 }
 
 void Recovery::NoteLoss(const std::string& log, Term term, uint64_t lost_log) {
@@ -138,7 +176,7 @@ void Recovery::NoteLoss(const std::string& log, Term term, uint64_t lost_log) {
 void Recovery::EndIfNobodyIsAwaited() {
   if (!Awaited().empty()) return;
   record_.awaited.clear();
-  record_.knows_why = false;
+  if (record_.phase != kSettled) Enter(kSettled);
 }
 
 }  // namespace fulmar::offset

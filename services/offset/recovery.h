@@ -23,6 +23,11 @@ namespace fulmar::offset {
 //    every shard has reported or was given up. So it never builds on a version that a shard has a newer one of.
 // 2. A log that has lost acknowledged data is listed until an operator restores it or accepts the loss.
 //
+//   kSettled ──an unknown shard with data──► kInDoubt ──a sign of loss──► kRecovering
+//    ▲  │                                       │                          ▲  │
+//    │  └──a restore, a sign of loss, or a shard that was given up─────────┘  │
+//    └───────────────nobody is awaited──────────┴─────────────────────────────┘
+//
 // Only the leader uses this class. It decides from what the shards say, and its owner stores record().
 // Borrows: everything given. Threads: the shard executor.
 class Recovery {
@@ -31,10 +36,13 @@ class Recovery {
   Recovery(std::string own_name, const OffsetState& state, const common::Clock& clock)
       : own_name_(std::move(own_name)), state_(state), clock_(clock) {}
 
-  void BeginLeadership(Term term);
+  void BeginLeadership(Term term, LogPosition end_of_log);
+  Term term() const { return term_; }
+  // A leader has all that earlier ones have answered for, unless it was started with other data.
+  bool BeganBelow(LogPosition position) const { return leads_from_ < position; }
 
   // The claim is accepted, and the state does not have it yet.
-  void OnClaim(const index::ShardLog& shard, Term term);
+  void OnClaim(const index::ShardLog& shard, Term term, uint64_t own_leadership);
   // The claimant has written progress, or has renewed its claim.
   void OnCall(const index::ShardLog& shard, Term term);
   // A claimant knows of these shards.
@@ -54,15 +62,16 @@ class Recovery {
   // Errors: ResourceExhausted, which callers repeat later, and which no other replica is asked about.
   absl::Status CheckMayChange() const;
   const RecoveryRecord& record() const { return record_; }
+  // Null: the shard has not called this leader. The owner stores these too.
+  const index::Sighting* SightingOf(const std::string& shard) const;
 
  private:
-  struct LastCall {
-    uint64_t log = 0;
-    Term term;
-    LogPosition applied;
-  };
+  enum class Claimant : uint8_t { kKnown, kNew, kGivenUp, kUnknown };
 
-  void Await(const std::vector<std::string>& shards);
+  Claimant KindOf(const index::ShardLog& shard) const;
+  // The phase becomes at least `phase`, unless nobody is awaited.
+  void Await(const std::vector<std::string>& shards, RecoveryPhase phase);
+  void Enter(RecoveryPhase phase);
   void LookForLoss(const index::ShardLog& shard, Term term);
   void NoteLoss(const std::string& log, Term term, uint64_t lost_log);
   void EndIfNobodyIsAwaited();
@@ -73,8 +82,9 @@ class Recovery {
   RecoveryRecord record_;
   // The rest is about this leadership only.
   Term term_;
+  LogPosition leads_from_;
   std::set<std::string> reported_;
-  std::map<std::string, LastCall> last_calls_;  // by shard
+  std::map<std::string, index::Sighting> last_calls_;  // by shard
 };
 
 }  // namespace fulmar::offset

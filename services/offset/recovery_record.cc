@@ -26,7 +26,7 @@ std::string Encode(const RecoveryRecord& record) {
   index::ByteWriter writer(bytes);
   writer.U8(kRecoveryFormat);
   writer.I64(record.restored_in.value);
-  writer.U8(record.knows_why ? 1 : 0);
+  writer.U8(record.phase == RecoveryPhase::kRecovering ? 1 : 0);
   WriteNames(writer, record.awaited);
   WriteNames(writer, record.given_up);
   writer.Varint(record.losses.size());
@@ -44,8 +44,9 @@ absl::StatusOr<RecoveryRecord> DecodeRecoveryRecord(std::string_view bytes) {
   if (reader.U8() != kRecoveryFormat) reader.Fail();
   RecoveryRecord record;
   record.restored_in = {reader.I64()};
-  record.knows_why = reader.U8() != 0;
+  const bool is_recovering = reader.U8() != 0;
   record.awaited = ReadNames(reader);
+  if (!record.awaited.empty()) record.phase = is_recovering ? RecoveryPhase::kRecovering : RecoveryPhase::kInDoubt;
   record.given_up = ReadNames(reader);
   for (size_t left = reader.Count(1); left > 0; --left) {
     Loss& loss = record.losses[std::string(reader.String())];

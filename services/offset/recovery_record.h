@@ -24,10 +24,17 @@ struct Loss {
   friend bool operator==(const Loss&, const Loss&) = default;
 };
 
+// Why the service waits for shards, if it does.
+enum class RecoveryPhase : uint8_t {
+  kSettled,
+  kInDoubt,     // A shard that it does not know has come with data. That may be the first sign of a loss.
+  kRecovering,  // It was restored, or has noted its loss. Further signs are no further losses.
+};
+
 // All that the offset service stores about losses of data (recovery.h). Each record replaces the one before.
 struct RecoveryRecord {
-  Term restored_in;                    // the term with which the service last went on from a restore
-  bool knows_why = false;              // the present wait follows a restore, or a loss that was already noted
+  Term restored_in;  // the term with which the service last went on from a restore
+  RecoveryPhase phase = RecoveryPhase::kSettled;
   std::set<std::string> awaited;       // shards that have not reported yet
   std::set<std::string> given_up;      // shards for which nobody waits until they come back
   std::map<std::string, Loss> losses;  // by the name of the log

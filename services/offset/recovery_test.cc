@@ -221,6 +221,66 @@ TEST_F(RecoveryTest, AShardThatHasBecomeShorterIsNamedUnlessItWasRestored) {
   EXPECT_THAT(node_.Status().losses, IsEmpty());
 }
 
+index::ShardLog LedBy(index::ShardLog log, uint64_t leadership, int64_t position) {
+  log.leadership = leadership;
+  log.position = {position};
+  return log;
+}
+
+TEST_F(RecoveryTest, AShorterShardIsNamedByALeaderThatNeverHeardOfItAndInItsOldTerm) {
+  StartCluster();
+  Report(LedBy(b_, 1, 500), 2);
+  Restart();
+
+  Report(LedBy(b_, 2, 499), 2);
+
+  EXPECT_THAT(node_.Status().losses, ElementsAre(Key("b")));
+  ASSERT_TRUE(node_.AcceptLoss("b").ok());
+  Restart();
+  Report(LedBy(b_, 3, 499), 3);
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, AClaimThatLaterCallsHaveOvertakenIsNoLoss) {
+  StartCluster();
+  Report(LedBy(b_, 1, 500), 2);
+
+  ASSERT_TRUE(node_.Claim(LedBy(b_, 1, 100), 2).ok());
+  Restart();
+  ASSERT_TRUE(node_.Claim(LedBy(b_, 1, 100), 2).ok());
+
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, AShardThatHasStoredMoreThanTheServiceHasRevealsItsLossUnlessOneWasRestored) {
+  StartCluster();
+  index::ShardLog witness = LedBy(a_, 1, 100);
+  witness.of_store = {.leadership = 7, .term = {1}, .position = {1'000'000}, .noted_in = {1}};
+  Restart();
+  Report(witness, log::kTermsAhead + 1);
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+
+  witness.of_store.noted_in = {log::kTermsAhead + 1};
+  Restart();
+  Report(witness, log::kTermsAhead + 2);
+  EXPECT_THAT(node_.Status().losses, ElementsAre(Key("offset")));
+  EXPECT_THAT(node_.Status().awaited_shards, ElementsAre("b"));
+
+  Recover();
+  Report(witness, log::kTermsAhead + 3);
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, ASightingDoesNotMoveThePositionThatShardsStore) {
+  StartCluster();
+  Report(LedBy(b_, 1, 100), 2);
+  const int64_t before = Renew(LedBy(b_, 1, 200), 2, {}).value().position;
+
+  node_.scheduler().RunFor(absl::Seconds(1));
+
+  EXPECT_EQ(Renew(LedBy(b_, 1, 200), 2, {}).value().position, before);
+}
+
 TEST_F(RecoveryTest, LedgerTokensGrowAcrossALossOfAllData) {
   StartCluster();
   uint64_t last = 0;

@@ -124,6 +124,7 @@ void ReplicaJoiner::Ask(uint64_t id, Changes changes, std::function<void()> done
                                                            {"answer", status.ok() ? "done" : status.error_message()}});
           }
           if (status.ok()) self->Ask(id, {changes.begin() + 1, changes.end()}, done);
+          else if (status.error_code() == grpc::StatusCode::ALREADY_EXISTS && self->retired_) self->retired_(status.error_message());
           else self->LookLater();
         });
       });

@@ -30,6 +30,8 @@ class ReplicaJoiner : public std::enable_shared_from_this<ReplicaJoiner> {
   }
   // `removed` is called when the others say that this replica, which has a log, is none of its members any more. Before Start().
   void OnRemoved(std::function<void()> removed) { removed_ = std::move(removed); }
+  // `retired` gets the leader's reason if no replica may have this one's id any more. Before Start().
+  void OnRetired(std::function<void(const std::string&)> retired) { retired_ = std::move(retired); }
   // A replica without a log takes the place of the member with its id only when `is_free` says so. Before Start().
   void JoinOnlyIf(std::function<bool()> is_free) { is_id_free_ = std::move(is_free); }
   // Tries until the others go on without this replica, which they do as soon as they are a majority that can be reached; then calls `left`. Any thread.
@@ -56,6 +58,7 @@ class ReplicaJoiner : public std::enable_shared_from_this<ReplicaJoiner> {
   std::function<void()> taken_in_;  // the following on the control thread; null: done
   std::function<void()> left_;      // null: it does not want to leave
   std::function<void()> removed_;
+  std::function<void(const std::string&)> retired_;
   std::function<bool()> is_id_free_ = [] { return true; };
   int looks_without_log_ = 0, looks_without_leader_ = 0;
   // Its own request to be removed may have been carried out, without the one to be added, and it may have been filled just before. So for

@@ -137,6 +137,10 @@ std::vector<OutBytes> EncodeReplicaMessage(const Sender& from, log::ReplicaMessa
   write.NumberIfSet(11, message.store_format);
   write.NumberIfSet(12, static_cast<int64_t>(message.older_replica));
   write.NumberIfSet(13, message.offered_with_far.value);
+  write.NumberIfSet(14, static_cast<int64_t>(message.standing.history));
+  write.NumberIfSet(15, static_cast<int64_t>(message.standing.folder));
+  write.NumberIfSet(16, message.standing.members_index.value);
+  write.NumberIfSet(17, static_cast<int64_t>(message.standing.folder_of_receiver));
   write.NumberIfSet(20, from.newest_format_version);
   for (log::ReplicaPayload& payload : message.payloads) {
     const std::string head = PayloadHead(payload);
@@ -177,6 +181,10 @@ bool DecodeReplicaMessage(const SharedBytes& bytes, Sender& from, log::ReplicaMe
         break;
       case 12: Number(in, message.older_replica); break;
       case 13: Number(in, message.offered_with_far); break;
+      case 14: Number(in, message.standing.history); break;
+      case 15: Number(in, message.standing.folder); break;
+      case 16: Number(in, message.standing.members_index); break;
+      case 17: Number(in, message.standing.folder_of_receiver); break;
       case 20:
         if (in.Is(WireType::kVarint)) from.newest_format_version = static_cast<uint32_t>(in.varint());
         break;

@@ -37,6 +37,10 @@ class ReplicaWireTest : public ::testing::Test {
     message.set_older_replica(static_cast<uint64_t>(Number()));
     message.set_offered_with_far(Number());
     message.set_newest_format_version(static_cast<uint32_t>(Number()));
+    message.set_history(static_cast<uint64_t>(Number()));
+    message.set_folder(static_cast<uint64_t>(Number()));
+    message.set_members_index(Number());
+    message.set_folder_of_receiver(static_cast<uint64_t>(Number()));
     for (uint64_t i = Below(4); i > 0; --i) {
       v1::EntryPayload* const payload = message.add_payloads();
       payload->set_index(Number());
@@ -82,6 +86,10 @@ v1::ReplicaMessage ToProto(const Sender& from, const log::ReplicaMessage& in) {
   out.set_store_format(in.store_format);
   out.set_older_replica(in.older_replica);
   out.set_offered_with_far(in.offered_with_far.value);
+  out.set_history(in.standing.history);
+  out.set_folder(in.standing.folder);
+  out.set_members_index(in.standing.members_index.value);
+  out.set_folder_of_receiver(in.standing.folder_of_receiver);
   for (const log::ReplicaPayload& payload : in.payloads) {
     v1::EntryPayload* const to = out.add_payloads();
     to->set_index(payload.index.value);

@@ -11,8 +11,10 @@ from grpc_calls import call
 from harness import MERGING, case, check, same, until
 from insight import ShardsWithConsole, consuming, standalone
 from remedies import place_of
+from replicas import Cluster
 from s3_servers import storage
 from shards import Shards
+from storage import segments
 from streams import Consumer
 from stuck_members import repeating, verdicts
 from subscriptions import NOT_FOUND, USAGE, balance, states
@@ -55,6 +57,51 @@ def idle_balance(server, topic="t", group="g"):
 def refused(server, command, reason, status=USAGE):
     said = server.ctl(*command.split(), status=status)
     check(reason in said, command, "says:", said)
+
+
+def offsets(server, *command):
+    return [one["offset"] for one in server.json(*command)]
+
+
+@case("channel operations: offsets count within each channel, unless the topic is older than that", gate=True)
+def _(context):
+    server = context.server("--offset.first_format_version=3")
+    server.ctl("topic", "create", "old", "--type=lite", "--queues=1")
+    server.ctl("cluster", "finalize")
+    server.ctl("topic", "create", "new", "--type=lite", "--queues=1")
+    server.ctl("group", "create", "everything", "--channels=all")
+    for topic in ("old", "new"):
+        fill(server, {"a": 2}, topic)
+        fill(server, {"b": 2}, topic)
+    server.stop(signal.SIGKILL)
+    server.start()
+
+    for topic, scope, wanted in (("old", "queue", [2, 3, 4]), ("new", "channel", [0, 1, 2])):
+        same(server.json("topic", "describe", topic)["offsetsCountIn"], scope)
+        same(server.json("send", topic, "third", "--channel=b")["offset"], wanted[2], topic)
+        same(offsets(server, "receive", topic, "--group=g", "--channel=b", "--max=3", "--ack"), wanted, topic)
+        of_all = offsets(server, "receive", topic, "--group=everything", "--max=5", "--ack")
+        same(sorted(of_all), [0, 1, 2, 3, 4], topic)
+
+
+@case("channel operations: every replica goes on counting a channel whose messages are gone")
+def _(context):
+    cluster = Cluster(context, "--broker.retention.time=2s", "--broker.retention.check_interval=1s")
+    server = with_topic(cluster.registry, {"idle": 6})
+    server.ctl("topic", "create", "filler")
+    first = cluster.leader()
+    oldest = {broker: segments(broker)[0] for broker in cluster.brokers}
+
+    def is_removed():
+        server.ctl("send", "filler", stdin="x" * 500_000)
+        return "retention_removes" in cluster.brokers[first].text()
+
+    until(is_removed, 60, "retention removes the first segment")
+    for broker in cluster.brokers:
+        until(lambda one=broker: not oldest[one].exists(), 60, "the replica has removed it")
+    for turn in (1, 2):
+        cluster.lead_with((first + turn) % 3)
+        same(server.json("send", "t", "later", "--channel=idle")["offset"], 5 + turn)
 
 
 @case("channel operations: a registry lists channels with lag, subscribers and next message, in pages", gate=True)

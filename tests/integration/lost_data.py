@@ -83,6 +83,53 @@ def _(context):
     same(await_trouble(shards, "data_lost")["arguments"]["log"], "a", "the log")
 
 
+def restart(shards, going_back=None):
+    """Both logs stop first, so neither remembers more than it has stored."""
+    shards.offset.listen = shards.offset.endpoint
+    for server in (shards.brokers["a"], shards.offset):
+        server.stop()
+    if going_back:
+        going_back()
+    for server in (shards.offset, shards.brokers["a"]):
+        server.start()
+
+
+def check_snapshot_is_named(context, log):
+    shards, broker = with_messages(context)
+    shards.receive("t", "g", 1)
+    data = (shards.offset if log == "offset" else broker).data
+    restart(shards, lambda: shutil.copytree(data, context.dir / "snapshot"))
+    await_well(shards)
+    shards.ctl("send", "t", "later")
+    shards.receive("t", "g", 1)
+    restart(shards)  # Each claim tells one log how long the other is.
+    shards.ctl("send", "t", "last")
+    shards.receive("t", "g", 1)
+    await_well(shards)
+
+    def go_back():
+        shutil.rmtree(data)
+        shutil.move(context.dir / "snapshot", data)
+
+    restart(shards, go_back)
+
+    same(await_trouble(shards, "data_lost")["arguments"]["log"], log, "the log")
+    shards.ctl("shard", "accept-loss", log)
+    await_well(shards)
+    restart(shards)
+    await_well(shards)
+
+
+@case("lost data: a shard on a snapshot is named although the offset service has restarted too", gate=True)
+def _(context):
+    check_snapshot_is_named(context, "a")
+
+
+@case("lost data: an offset service on a snapshot is named although the shard has restarted too")
+def _(context):
+    check_snapshot_is_named(context, "offset")
+
+
 @case("lost data: an empty offset service changes nothing while a shard is away, and messages flow", gate=True)
 def _(context):
     shards = Shards(context, "a", "b")

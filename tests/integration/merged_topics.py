@@ -186,6 +186,7 @@ def _(context):
     server.ctl("topic", "update", "t", "--max-messages", 100)
     server.ctl(*remedy.split("`")[1].split()[1:])
     same(len(server.receive("t", "slow", 2)), 2)
+    server.ctl("send", "accounts-merging-1", "of a topic that only has such a name")
     until(lambda: not remedies(), 20, "health reports it no longer")
 
 

@@ -48,6 +48,7 @@ def check_subscriptions(server):
 def check_channels_and_filters(server):
     read = ("receive", "t-lite", "--group", "g-lite", "--channel", "ch0", "--max", 8, "--ack", "--wait", "5s")
     same(bodies(server.json(*read) + server.json(*read[:-1], "1s")), ["lite 4", "lite 6"])
+    same(server.json("topic", "describe", "t-lite")["offsetsCountIn"], "queue")
     [subscription] = server.json("subscription", "list", "--group", "g-filter")
     same([one["expression"] for one in subscription["filters"] if one["declared"]], ["t2"], "declared filters")
 

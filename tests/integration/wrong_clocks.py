@@ -1,6 +1,7 @@
 """A machine whose clock is wrong, or was."""
 
 import datetime
+import json
 import struct
 import time
 
@@ -44,7 +45,8 @@ def troubles(server):
 
 def age_of_new_message(server):
     sent = server.json("send", "t", "what time is it")["messageId"]
-    (found,) = server.lines("message", "get", sent)
+    get = ("--output", "json", "message", "get", sent)
+    found = json.loads(until(lambda: server.run_ctl(*get).stdout, SECONDS, "a leader finds it"))  # one may hand over
     return time.time() - datetime.datetime.fromisoformat(found["storedAt"]).timestamp()
 
 

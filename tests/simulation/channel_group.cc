@@ -99,6 +99,8 @@ void ChannelGroup::OnDelivered(int reader, const broker::Delivered& message) {
     world_.history.Problem(absl::StrCat("reader ", reader, " got a message of channel ", name, ", which it has lost"));
   if (number > channel.delivered + 1)
     world_.history.Problem(absl::StrCat("in channel ", name, ", message ", number, " came after ", channel.delivered));
+  if (channel.by_offset.emplace(message.offset_for_client(), number).first->second != number)
+    world_.history.Problem(absl::StrCat("channel ", name, " has two messages at offset ", message.offset_for_client()));
   channel.delivered = std::max(channel.delivered, number);
   if (world_.random.Next() % 20 == 0) return;
   const auto acknowledge = [reader, handle = message.receipt_handle](broker::Shard& shard, index::Done<bool> answer) {

@@ -3,6 +3,7 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -28,6 +29,7 @@ class ChannelGroup final : public Client {
   static constexpr size_t kChannels = 4;
   struct Channel {
     int64_t stored = 0, delivered = 0;
+    std::map<int64_t, int64_t> by_offset;  // Which message was seen at each offset of the channel.
     // The calls to subscribe that a shard has begun, in that order, from the last one on that it has confirmed.
     std::set<std::pair<int64_t, int>> claims;  // with their reader
   };

@@ -9,6 +9,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "services/broker/state/channel_rows_testing.h"
 #include "services/common/base/status.h"
 #include "services/log/format/segment_names.h"
 #include "tests/simulation/offset_link.h"
@@ -597,9 +598,9 @@ std::string Cluster::DifferenceIn(const std::vector<uint64_t>& group) {
     const LogIndex applied = world_.Find(id)->Ask().applied.index;
     if (applied != first.index) return absl::StrCat("replica ", id, " applied entry ", applied.value, ", replica ", group.front(), " ", first.index.value);
   }
-  const std::map<std::string, std::string> rows = index::ComparableContents(*world_.Find(group.front())->kv);
+  const std::map<std::string, std::string> rows = broker::ComparableWithChannels(*world_.Find(group.front())->kv);
   for (const uint64_t id : group) {
-    const std::map<std::string, std::string> other = index::ComparableContents(*world_.Find(id)->kv);
+    const std::map<std::string, std::string> other = broker::ComparableWithChannels(*world_.Find(id)->kv);
     const auto [one, two] = std::mismatch(rows.begin(), rows.end(), other.begin(), other.end());
     if (one == rows.end() && two == other.end()) continue;
     const std::string& key = one == rows.end() || (two != other.end() && two->first < one->first) ? two->first : one->first;

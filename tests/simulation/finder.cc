@@ -29,8 +29,10 @@ members::Directory::Options OptionsOf(const Machine& machine, uint64_t process) 
 }
 
 members::Directory::OwnLog OwnLogOf(uint64_t identity, const log::ReplicaGroup& group) {
-  members::Directory::OwnLog own{
-      .identity = identity, .term = static_cast<uint64_t>(group.term.value), .leader = group.leader};
+  members::Directory::OwnLog own{.identity = identity,
+                                 .term = static_cast<uint64_t>(group.term.value),
+                                 .leader = group.leader,
+                                 .history = group.history};
   for (const log::ReplicaState& replica : group.replicas) {
     if (group.has_log) own.members.insert(replica.id);
     if (group.has_log && replica.voter) own.voters.insert(replica.id);

@@ -67,7 +67,7 @@ ordered_json ChannelsJson(const ListChannelsResponse& list, const ChannelArgumen
 std::string NextMessageText(const admin::v1::Channel& channel) {
   if (!channel.has_next()) return "-";
   const admin::v1::Delivery& next = channel.next();
-  std::string text = absl::StrCat("offset ", next.offset(), ", ", DeliveryText(next));
+  std::string text = absl::StrCat("queue offset ", next.offset(), ", ", DeliveryText(next));
   if (next.attempt() > 0) absl::StrAppend(&text, ", attempt ", next.attempt());
   if (!next.client_id().empty()) absl::StrAppend(&text, " at ", CellText(next.client_id()));
   return text;

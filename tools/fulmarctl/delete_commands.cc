@@ -163,7 +163,7 @@ absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool j
     std::cerr << "warning: the other " << arguments.kind
               << " of that name is set aside with its data. To get at that, run: fulmarctl " << arguments.kind
               << " undelete " << name << " --id " << one.id() << " --as " << name << "-" << one.id() << "\n";
-    if (!arguments.is_group())
+    if (!arguments.is_group() && !one.has_channels())
       std::cerr << "To give its waiting messages to this topic instead, run: fulmarctl topic merge " << name << "\n";
   }
   return absl::OkStatus();

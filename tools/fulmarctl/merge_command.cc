@@ -82,7 +82,7 @@ absl::StatusOr<std::string> BringBack(Session& session, const MergeArguments& ar
   FULMAR_ASSIGN_OR_RETURN(const auto topics,
                           CallAdmin(session, &AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest()));
   for (const admin::v1::Topic& topic : topics.topics()) {
-    const auto merging = broker::MergingTopic::Parse(topic.name());
+    const auto merging = broker::MergingTopic::Parse(topic.name(), topic.topic_id());
     if (merging && merging->into == arguments.name && (arguments.id == 0 || arguments.id == merging->id))
       return topic.name();
   }

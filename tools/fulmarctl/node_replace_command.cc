@@ -224,6 +224,7 @@ class NodeReplacement {
     }
     // In one step, so that what is acknowledged is never on fewer replicas than before.
     changes.push_back(ChangeOf(admin::v1::REPLICA_CHANGE_KIND_REMOVE, from));
+    changes.back().set_retires(true);
     return Change(*session_, log, changes);
   }
 

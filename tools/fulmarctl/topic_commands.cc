@@ -61,6 +61,8 @@ std::string CapacityText(const admin::v1::Capacity& capacity) {
   return amount.empty() ? "any number of messages" : absl::StrCat(amount, " on each shard, then ", OverflowText(capacity.overflow()));
 }
 
+std::string ScopeOfOffsets(const admin::v1::Topic& topic) { return topic.numbers_channels() ? "channel" : "queue"; }
+
 ordered_json ToJson(const admin::v1::Topic& topic) {
   ordered_json out = {{"name", topic.name()},
           {"id", topic.topic_id()},
@@ -84,6 +86,7 @@ ordered_json ToJson(const admin::v1::Topic& topic) {
           {"closedShards", std::vector<std::string>(topic.closed_shards().begin(), topic.closed_shards().end())},
           {"created", TimeText(TimeOf(topic.created()))}};
   if (topic.awaits_readers()) out["awaitsReaders"] = true;
+  if (topic.type() == admin::v1::TOPIC_TYPE_LITE) out["offsetsCountIn"] = ScopeOfOffsets(topic);
   return out;
 }
 
@@ -277,8 +280,9 @@ absl::Status DescribeTopic(Session& session, const std::string& name, bool json)
   }
   const admin::v1::Topic& topic = answer->topic();
   std::cout << "Topic       " << topic.name() << " (id " << topic.topic_id() << ", version " << topic.version() << ")\n"
-            << "Type        " << TypeText(topic.type()) << "\n"
-            << "Durability  " << DurabilityText(topic.durability()) << "\n"
+            << "Type        " << TypeText(topic.type()) << "\n";
+  if (topic.type() == admin::v1::TOPIC_TYPE_LITE) std::cout << "Offsets     count within each " << ScopeOfOffsets(topic) << " for producers and subscribers\n";
+  std::cout << "Durability  " << DurabilityText(topic.durability()) << "\n"
             << "Replication " << ReplicationText(topic.replication()) << "\n"
             << "Message TTL " << DurationOrNone(topic.message_ttl()) << "\n"
             << "Dedup       " << DurationOrNone(topic.dedup_window()) << "\n"

@@ -19,7 +19,7 @@ struct ChannelStart {
     kPosition,  // Where it stands.
     kFirst,
     kEnd,
-    kOffset,  // `number` is an offset of the channel's queue.
+    kOffset,  // `number` is that of a message. In a topic that gives none, it is an offset of the channel's queue.
     kTail,    // Before the channel's last `number` messages.
     kTime,    // `number` is in milliseconds since 1970.
   };

@@ -23,6 +23,7 @@ class Inspector {
  public:
   struct TopicRow {
     std::string name;
+    uint32_t topic_id = 0;
     index::TopicType type{};
     int32_t queues = 0;
     int64_t messages = 0;

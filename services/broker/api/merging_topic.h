@@ -6,25 +6,24 @@
 #include <string>
 #include <string_view>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 
 namespace fulmar::broker {
 
-// Until `topic merge` has ended, the topic that was set aside has a name that no client uses.
+// Until `topic merge` has ended, the topic that was set aside has a name that no client uses. It ends with the
+// topic's own id, which nobody knew when a topic with such a name was created.
 struct MergingTopic {
   static constexpr std::string_view kInfix = "-merging-";
 
-  static std::optional<MergingTopic> Parse(std::string_view name) {
-    const size_t at = name.rfind(kInfix);
-    uint64_t id = 0;
-    if (at == std::string_view::npos || !absl::SimpleAtoi(name.substr(at + kInfix.size()), &id)) return std::nullopt;
-    return MergingTopic{std::string(name.substr(0, at)), id};
+  static std::optional<MergingTopic> Parse(std::string_view name, uint64_t topic_id) {
+    const std::string suffix = absl::StrCat(kInfix, topic_id);
+    if (!name.ends_with(suffix)) return std::nullopt;
+    return MergingTopic{std::string(name.substr(0, name.size() - suffix.size())), topic_id};
   }
   std::string Name() const { return absl::StrCat(into, kInfix, id); }
 
   std::string into;
-  uint64_t id = 0;  // among the deleted topics
+  uint64_t id = 0;
 };
 
 }  // namespace fulmar::broker

@@ -81,7 +81,7 @@ struct SendOutcome {
   absl::Status status;
   common::ShortText message_id;
   int32_t queue = 0;
-  int64_t offset = 0;
+  int64_t offset = 0;          // in a topic that numbers its channels: that number
   LogPosition position;        // as Delivered::position; 0: the message was stored before, or is in no queue yet
   std::string recall_handle;   // DELAY; it has no queue and offset yet
   std::string transaction_id;  // TRANSACTION; the same
@@ -124,12 +124,18 @@ struct Delivered {
   int32_t queue = 0;
   int64_t offset = 0;
   int32_t attempt = 1;
+  bool is_for_subscriber = false;     // of its channel, who is told the message's number as its offset
   std::string receipt_handle;
   absl::Duration invisible_duration;
   LogPosition position;               // of a pulled one: a number that names it within the shard, on every replica
   // What streams and callers with `makes_handles` make handles from. Only the first message of an answer has the source.
   uint32_t serial = 0;
   std::shared_ptr<const HandleSource> source = nullptr;
+
+  int64_t offset_for_client() const {
+    const int64_t number = is_for_subscriber ? NumberOfRecord(record.view()) : kNoNumber;
+    return number == kNoNumber ? offset : number;
+  }
 };
 using ReceiveId = uint64_t;
 

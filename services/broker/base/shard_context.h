@@ -52,6 +52,7 @@ struct ShardContext : private Lifetime {
   Term term;                          // that this replica leads
   absl::Time leads_since;
   LogPosition leads_from;             // the end of what earlier leaders wrote
+  std::optional<LogPosition> unchecked_from;  // until this leader's HistoryCheck is done: its mark, or else `leads_from`
   Serials serials;                    // of deliveries in this term
   uint64_t claim_mark = 0;            // serials.mark() when the progress was claimed: what is out since then is known in full
   Quotas quotas{options};
@@ -76,6 +77,9 @@ struct ShardContext : private Lifetime {
     self.format_version = state.format_version();
     self.is_empty = state.topics().empty() && state.groups().empty();
     self.applied = state.applied().position;
+    self.leadership = static_cast<uint64_t>(absl::ToUnixNanos(leads_since));
+    self.position = unchecked_from.value_or(state.changed());
+    self.of_store = state.sighting();
     return self;
   }
 

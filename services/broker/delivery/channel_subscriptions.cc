@@ -203,7 +203,8 @@ absl::StatusOr<ChannelSubscriptions::Change> ChannelSubscriptions::Plan(Subscrip
     }
     if (command.start.at == ChannelStart::At::kPosition) continue;
     const Queue& queue = place.queues().At(place.HomeOf(channel)).queue;
-    FULMAR_ASSIGN_OR_RETURN(change.moves[channel], OffsetOfStart(context_, queue, channel, command.start));
+    FULMAR_ASSIGN_OR_RETURN(change.moves[channel],
+                            OffsetOfStart(context_, *place.topic, queue, channel, command.start));
   }
   FULMAR_RETURN_IF_ERROR(CheckRoom(place, command, change));
   return change;
@@ -431,6 +432,7 @@ bool ChannelSubscriptions::LoadSome(Subscription& place) {
   ChannelReaders& readers = *place.channels();
   const std::string prefix = PrefixOfSubscribers(place.topic_id, index::IdOf(place.group->definition));
   if (rules_.consumers.channel_writes().IsWriting(prefix)) return false;
+  if (readers.loads_from->empty()) context_.state.WritePendingChannels();
   std::string from = std::max(prefix, *readers.loads_from);
   const absl::StatusOr<bool> is_done =
       context_.state.channels().NextKeys(prefix, from, [&](const ChannelKey& key, std::string_view value) {

@@ -552,6 +552,7 @@ void HandOut(TakenMessage& taken, const WaitingReceive& receive, uint32_t serial
   out.record = std::move(taken.body);
   out.queue = taken.queue->queue.id.queue;
   out.offset = taken.offset;
+  out.is_for_subscriber = taken.queue->subscription.channels() != nullptr;
   out.invisible_duration = receive.command.invisible_duration;
 }
 

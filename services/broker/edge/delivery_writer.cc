@@ -35,6 +35,7 @@ class DeliveryWriter {
   // Returns how many bytes will be written. Borrows its arguments until then.
   size_t Begin(const Delivered& message, std::string_view handle, absl::Duration invisible) {
     message_ = &message;
+    offset_ = message.offset_for_client();
     handle_ = handle;
     parts_ = PartsOfRecord(message.record.view());
     const Shared shared{parts_.store_time_ms, message.queue, message.attempt, invisible};
@@ -44,7 +45,7 @@ class DeliveryWriter {
       shared_system_ = shared_.view().substr(topic_bytes);
     }
     system_bytes_ = parts_.system.size() + shared_system_.size() + 1 +
-                    ::fulmar::wire::VarintBytes(static_cast<uint64_t>(message.offset)) +
+                    ::fulmar::wire::VarintBytes(static_cast<uint64_t>(offset_)) +
                     (handle.empty() ? 0 : BytesAsField(handle.size()));
     message_bytes_ =
         topic_.size() + parts_.user.size() + BytesAsField(system_bytes_) + BytesAsField(parts_.body.size());
@@ -115,7 +116,7 @@ class DeliveryWriter {
     at = PutBytes(at, parts_.system);
     at = PutBytes(at, shared_system_);
     if (!handle_.empty()) at = PutBytes(PutHead(at, kHandle, handle_.size()), handle_);
-    at = PutNumber(at, kOffset, message_->offset);
+    at = PutNumber(at, kOffset, offset_);
     out.EndAt(PutHead(at, kBody, parts_.body.size()));
   }
 
@@ -125,6 +126,7 @@ class DeliveryWriter {
   std::string_view topic_, shared_system_;
 
   const Delivered* message_ = nullptr;
+  int64_t offset_ = 0;
   std::string_view handle_;
   MessageParts parts_;
   size_t system_bytes_ = 0, message_bytes_ = 0;

@@ -19,8 +19,8 @@ absl::StatusOr<int64_t> BeginOfTail(const ChannelRows& rows, const Queue& queue,
   int64_t low = queue.counters.min, high = queue.counters.next;
   for (int64_t from = low; wanted > 0 && low < high; from = low + (high - low) / 2) {
     std::vector<int64_t> found;
-    FULMAR_RETURN_IF_ERROR(rows.ForEachMessage(queue.id, channel, from, high, [&](int64_t offset) {
-      found.push_back(offset);
+    FULMAR_RETURN_IF_ERROR(rows.ForEachMessage({queue.id, channel}, from, high, [&](const ChannelRows::Found& message) {
+      found.push_back(message.offset);
       return std::ssize(found) < wanted + kSpare;
     }));
     if (std::ssize(found) == wanted + kSpare) {
@@ -35,6 +35,22 @@ absl::StatusOr<int64_t> BeginOfTail(const ChannelRows& rows, const Queue& queue,
   return high;
 }
 
+// The offset after the last message with a lower number. It halves the range, with one seek each time.
+absl::StatusOr<int64_t> OffsetOfNumber(const ChannelRows& rows, const Queue& queue, uint64_t channel, int64_t number) {
+  constexpr int kReadAtOnce = 256;
+  int64_t low = queue.counters.min, high = queue.counters.next;
+  for (int64_t from = low; low < high; from = low + (high - low) / 2) {
+    int lower = 0;
+    FULMAR_RETURN_IF_ERROR(rows.ForEachMessage({queue.id, channel}, from, high, [&](const ChannelRows::Found& message) {
+      if (message.number >= number) return false;
+      low = message.offset + 1;
+      return ++lower < kReadAtOnce;
+    }));
+    if (lower < kReadAtOnce) high = std::max(low, from);
+  }
+  return low;
+}
+
 }  // namespace
 
 absl::Status CheckChannelStart(const ChannelStart& start) {
@@ -46,12 +62,14 @@ absl::Status CheckChannelStart(const ChannelStart& start) {
   return absl::OkStatus();
 }
 
-absl::StatusOr<int64_t> OffsetOfStart(const ShardContext& context, const Queue& queue, uint64_t channel,
-                                      const ChannelStart& start) {
+absl::StatusOr<int64_t> OffsetOfStart(const ShardContext& context, const Topic& topic, const Queue& queue,
+                                      uint64_t channel, const ChannelStart& start) {
   switch (start.at) {
     case ChannelStart::At::kEnd:
       return queue.counters.next;
     case ChannelStart::At::kOffset:
+      if (topic.definition.numbers_channels)
+        return OffsetOfNumber(context.state.channels(), queue, channel, start.number);
       return std::clamp(start.number, queue.counters.min, queue.counters.next);
     case ChannelStart::At::kTail:
       return BeginOfTail(context.state.channels(), queue, channel, start.number);

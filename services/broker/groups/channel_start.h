@@ -13,8 +13,8 @@ namespace fulmar::broker {
 absl::Status CheckChannelStart(const ChannelStart& start);
 // The offset from which the channel's messages are to come. `start` is checked, and not kPosition.
 // Errors: those of the index.
-absl::StatusOr<int64_t> OffsetOfStart(const ShardContext& context, const Queue& queue, uint64_t channel,
-                                      const ChannelStart& start);
+absl::StatusOr<int64_t> OffsetOfStart(const ShardContext& context, const Topic& topic, const Queue& queue,
+                                      uint64_t channel, const ChannelStart& start);
 
 }  // namespace fulmar::broker
 

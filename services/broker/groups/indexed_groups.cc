@@ -39,7 +39,7 @@ class IndexedChannels final : public ChannelStore {
 
   absl::StatusOr<uint64_t> GroupOf(int64_t offset) override { return HashOfMessage(context_.state, queue_, offset); }
   void ForEachOf(uint64_t hash, int64_t from, int64_t end, absl::FunctionRef<bool(int64_t)> visit) override {
-    context_.state.ReportDamage(context_.state.channels().ForEachMessage(queue_.id, hash, from, end, visit));
+    ForEachFound(hash, from, end, [visit](const ChannelRows::Found& message) { return visit(message.offset); });
   }
   uint64_t edits() const override { return queue_.edits; }
   index::OffsetRange Kept() const override { return {queue_.counters.min, queue_.counters.next}; }
@@ -54,7 +54,12 @@ class IndexedChannels final : public ChannelStore {
   }
 
   std::optional<std::string> NameOf(uint64_t hash, int64_t offset) const override {
-    return context_.state.channels().NameOf(queue_.id, hash, offset);
+    std::optional<std::string> name;
+    ForEachFound(hash, offset, offset + 1, [&name](const ChannelRows::Found& message) {
+      name = message.name;
+      return false;
+    });
+    return name;
   }
 
   std::optional<Loaded> Load(std::string_view name) const override {
@@ -85,6 +90,10 @@ class IndexedChannels final : public ChannelStore {
   }
 
  private:
+  void ForEachFound(uint64_t hash, int64_t from, int64_t end,
+                    absl::FunctionRef<bool(const ChannelRows::Found&)> visit) const {
+    context_.state.ReportDamage(context_.state.channels().ForEachMessage({queue_.id, hash}, from, end, visit));
+  }
   std::string KeyOf(std::string_view name) const {
     return EncodeChannelKey(
         {ChannelKey::Kind::kPosition, queue_.id.topic_id, group_id_, static_cast<uint64_t>(queue_.id.queue), name});

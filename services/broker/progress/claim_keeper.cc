@@ -126,6 +126,7 @@ void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
   const bool new_leader = seen_.leadership != 0 && seen_.leadership != mark->leadership;
   seen_ = *mark;
   LogShards();
+  LogSighting();
   if (!new_leader) return;
   RemindAgain();
   reactions_.new_leader();
@@ -147,6 +148,17 @@ void ClaimKeeper::LogShards() {
   if (others == LoggedShards()) return;
   context_.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch({index::Encode(index::ShardsNote(others))}),
                        log::Durability::kSync, log::AppendClass::kUser, [](const auto&) {});
+}
+
+// The same holds for this one.
+void ClaimKeeper::LogSighting() {
+  const index::Sighting sighting{
+      .leadership = seen_.leadership, .term = seen_.term, .position = {seen_.position}, .noted_in = context_.term};
+  if (seen_.term == Term() || sighting == context_.state.sighting() ||
+      context_.state.format_version() < kFormatWithIdentities)
+    return;
+  context_.log->Append(log::RecordType::kSighting, index::Encode(sighting), log::Durability::kSync,
+                       log::AppendClass::kUser, [](const auto&) {});
 }
 
 }  // namespace fulmar::broker

@@ -84,7 +84,7 @@ void HistoryCheck::Start() {
   const absl::StatusOr<std::optional<LogPosition>> mark = ReadMark();
   context_.state.ReportDamage(mark.status());
   may_store_ = marked_ = mark.ok() && mark->has_value();
-  unchecked_from_ = marked_ ? **mark : context_.leads_from;
+  context_.unchecked_from = unchecked_from_ = marked_ ? **mark : context_.leads_from;
   in_lineage_ = false;
   if (mark.ok() && !marked_) MarkSoon();
 }
@@ -298,6 +298,7 @@ void HistoryCheck::RemoveMark(std::unique_ptr<Pass> pass) {
     if (!removed.ok()) return std::move(pass->done)(removed);
     marked_ = false;
     may_store_ = true;
+    context_.unchecked_from.reset();
     std::move(pass->done)(std::move(pass->progress));
   };
   Stop();  // a mark must not follow its removal

@@ -9,7 +9,6 @@
 #include "services/broker/progress/history_check.h"
 #include "services/broker/members/loan_notes.h"
 #include "services/broker/progress/progress_copies.h"
-#include "services/broker/retention/carried_channels.h"
 #include "services/broker/retention/inherited_times.h"
 #include "services/common/monitoring/log.h"
 #include "services/index/notes/log_notes.h"
@@ -149,7 +148,7 @@ bool Retention::NeedsRoom() const {
 void Retention::RemoveBelow(LogPosition end) {
   held_from_ = context_.log->Stats().begin;
   dedup_from_ = DedupIndex::StartOf(held_from_);
-  channels_from_ = "";
+  channels_.emplace(context_, consumers_.channel_writes(), end);
   snapshots_from_ = {};
   owed_ = context_.state.look_ups_owed();
   append_failed_ = false;
@@ -228,7 +227,7 @@ void Retention::AppendMore(LogPosition end) {
   return SearchedAll(end) ? AppendSnapshots(end) : Search(end);
 }
 
-bool Retention::SearchedAll(LogPosition end) const { return held_from_ >= end && dedup_from_ >= DedupIndex::StartOf(end) && !channels_from_; }
+bool Retention::SearchedAll(LogPosition end) const { return held_from_ >= end && dedup_from_ >= DedupIndex::StartOf(end) && channels_->is_done(); }
 
 void Retention::Search(LogPosition end) {
   // More when messages come fast, or carrying would fall behind them.
@@ -266,7 +265,7 @@ void Retention::CarryDedup(LogPosition end, Room& room) {
 }
 
 void Retention::CarryChannels(LogPosition end, Room& room) {
-  const size_t rows = channels_from_ ? CarrySomeChannelRows(context_.state, consumers_.channel_writes(), end, channels_from_) : 0;
+  const size_t rows = channels_->CarrySome();
   room.records -= static_cast<int64_t>(rows);
   if (rows > 0) consumers_.channel_writes().WhenKept(Expect(end));
 }

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "services/broker/base/auto_create.h"
+#include "services/broker/retention/carried_channels.h"
 #include "services/broker/retention/carrier.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/held/held_ends.h"
@@ -107,7 +108,7 @@ class Retention {
   // Where the search goes on: nothing needed lies below.
   LogPosition held_from_;
   std::string dedup_from_;
-  std::optional<std::string> channels_from_;
+  std::optional<CarriedChannels> channels_;
   ShardState::SnapshotPlace snapshots_from_;
   int64_t owed_ = 0;  // ShardState::look_ups_owed() when the search last went on
   bool append_failed_ = false;

@@ -31,6 +31,7 @@ class Dedup {
     int32_t queue = 0;
     int64_t offset = 0;
     LogPosition position;  // of its record; not known of a repeat
+    int64_t number = kNoNumber;  // in its channel; the same
   };
   using Answer = absl::AnyInvocable<void(const absl::StatusOr<Place>&) &&>;
   static constexpr size_t kMaxWaiting = 16;

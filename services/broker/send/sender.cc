@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <memory>
 #include <optional>
+#include <span>
 #include <utility>
 
 #include "absl/container/fixed_array.h"
@@ -38,6 +39,8 @@ Queue& QueueInTurn(Topic& topic) { return *topic.queues[topic.next_queue++ % top
 int64_t NextStoreTime(ShardContext& context) {
   return context.last_store_ms = std::max(context.last_store_ms, absl::ToUnixMillis(context.env.clock.Now()));
 }
+
+size_t BytesForNumber(const Topic& topic) { return topic.definition.numbers_channels ? kChannelNumberBytes : 0; }
 
 // Whether the log takes so many records now, as one entry of ordinary size.
 bool FitsOneEntry(const ShardContext& context, size_t records, uint64_t body_bytes) {
@@ -84,6 +87,21 @@ absl::Status CheckCopies(const log::ReplicatedLog& log, const SendCommand& comma
   return room.ok() ? room : ClientError(room);
 }
 
+// Producers of a topic that numbers its channels are told that number, because a subscriber can begin with it.
+// A repeat of a message that is gone gets 0, with which a subscriber misses nothing.
+int64_t OffsetForProducer(ShardContext& context, uint32_t topic_id, uint64_t channel, const Dedup::Place& placed) {
+  if (placed.number != kNoNumber) return placed.number;
+  const Topic* const topic = context.state.FindStoredTopic(topic_id);
+  if (topic == nullptr || !topic->definition.numbers_channels) return placed.offset;
+  int64_t number = 0;
+  const auto take = [&number](const ChannelRows::Found& message) {
+    number = std::max<int64_t>(message.number, 0);
+    return false;
+  };
+  context.state.ReportDamage(context.state.channels().ForEachMessage({{topic_id, placed.queue}, channel}, placed.offset, placed.offset + 1, take));
+  return number;
+}
+
 // The last check before a send is appended.
 absl::Status EnterChain(const log::ReplicatedLog& log, const SendCommand& command) {
   if (command.chain == nullptr) return absl::OkStatus();
@@ -96,6 +114,7 @@ absl::Status EnterChain(const log::ReplicatedLog& log, const SendCommand& comman
 // The answers of one SendMessage; the last one answers the call.
 struct Sender::Batch {
   std::vector<SendOutcome> outcomes;
+  std::vector<int64_t> numbers;  // of a run in channels: one for each outcome, which gets it in place of its offset
   size_t open = 0;
   uint64_t bytes = 0, repeats = 0;
   std::string topic, client;
@@ -111,7 +130,7 @@ struct Sender::Batch {
   }
   // The next message of a run. Streams are answered with runs of offsets, so their messages share outcomes.
   void AddToRun(NewMessage& message, int64_t offset, LogPosition in_run) {
-    if (chain != nullptr && !outcomes.empty() && outcomes.back().queue == message.queue) {
+    if (chain != nullptr && numbers.empty() && !outcomes.empty() && outcomes.back().queue == message.queue) {
       ++outcomes.back().count;
       return;
     }
@@ -143,6 +162,7 @@ struct Sender::Batch {
     }
     Trace::Batch traced(context.trace, TraceKind::kStored, "", client);
     for (const Trace::Run& run : runs) traced.AddAll(run.queue, run.first, run.first + run.count);
+    for (size_t i = 0; i < numbers.size(); ++i) outcomes[i].offset = numbers[i];
   }
   // Of a run. Its offsets are given again, as in Append().
   void Refused(ShardContext& context, uint32_t topic_id, Term term, const absl::Status& why) {
@@ -226,7 +246,7 @@ void Sender::Place(Topic& topic, SendCommand&& command, Done<std::vector<SendOut
   }
   ChooseQueues(topic, command);
   Batch batch = MakeBatch(command, std::move(done));
-  if (topic.definition.dedup_window == absl::ZeroDuration() && FitsOneEntry(context_, command.messages.size(), batch.bytes)) {
+  if (topic.definition.dedup_window == absl::ZeroDuration() && FitsOneEntry(context_, command.messages.size(), batch.bytes + command.messages.size() * BytesForNumber(topic))) {
     return AppendTogether(topic, command, std::move(batch));
   }
   AppendOneByOne(topic, command, std::make_shared<Batch>(std::move(batch)));
@@ -241,20 +261,25 @@ void Sender::AppendTogether(Topic& topic, SendCommand& command, Batch batch) {
   std::vector<NewMessage>& messages = command.messages;
   if (batch.chain == nullptr || command.type != sent_as::kNormal) batch.outcomes.reserve(messages.size());
   absl::FixedArray<int64_t, 1024> offsets(messages.size());
+  const size_t for_number = BytesForNumber(topic);
+  const auto size_of = [&](size_t i) { return messages[i].record.size() + for_number; };
   LogPosition in_run;
   for (size_t i = 0; i < messages.size(); ++i) {
-    offsets[i] = topic.queues[static_cast<size_t>(messages[i].queue)]->projected++;
+    Queue& queue = *topic.queues[static_cast<size_t>(messages[i].queue)];
+    offsets[i] = queue.projected++;
+    if (for_number > 0) batch.numbers.push_back(context_.state.GiveNumber(queue, *messages[i].record.Parse(), offsets[i]));
     batch.AddToRun(messages[i], offsets[i], in_run);
-    in_run.value += static_cast<int64_t>(log::kRecordHeaderBytes + messages[i].record.size());
+    in_run.value += static_cast<int64_t>(log::kRecordHeaderBytes + size_of(i));
   }
-  const auto size_of = [&](size_t i) { return messages[i].record.size(); };
+  const std::span<const int64_t> numbers = batch.numbers;  // stays valid when the batch moves
   const auto write = [&](size_t i, char* record) {
     constexpr size_t kAhead = 3;  // another core has written the records
     if (i + kAhead < messages.size()) messages[i + kAhead].record.Prefetch();
     messages[i].record.CopyTo(record);
     PlaceMessage(record, topic_id, messages[i].queue, offsets[i], store_ms);
+    if (for_number > 0) AddNumber(record, messages[i].record.size(), numbers[i]);
   };
-  const log::RecordRun run{.type = log::RecordType::kMessage, .count = command.messages.size(), .body_bytes = batch.bytes, .size_of = size_of, .write = write};
+  const log::RecordRun run{.type = log::RecordType::kMessage, .count = command.messages.size(), .body_bytes = batch.bytes + messages.size() * for_number, .size_of = size_of, .write = write};
   context_.log->AppendRun(run, topic.definition.durability, log::AppendClass::kUser,
                           [this, topic_id, term = context_.term, batch = std::move(batch)](const absl::StatusOr<log::RecordPlace>& first) mutable {
                             if (first.ok()) batch.Stored(context_, topic_id, first->position);
@@ -268,11 +293,11 @@ void Sender::AppendOneByOne(Topic& topic, SendCommand& command, const std::share
   for (size_t i = 0; i < command.messages.size(); ++i) {
     const NewMessage& message = command.messages[i];
     Queue& queue = *topic.queues[static_cast<size_t>(message.queue)];
-    const auto settle = [this, batch, topic_id = topic.definition.topic_id, i](const absl::StatusOr<Placed>& placed) {
+    const auto settle = [this, batch, topic_id = topic.definition.topic_id, channel = message.group_hash, i](const absl::StatusOr<Placed>& placed) {
       SendOutcome& outcome = batch->outcomes[i];
       if (placed.ok()) {
         outcome.queue = placed->queue;
-        outcome.offset = placed->offset;
+        outcome.offset = OffsetForProducer(context_, topic_id, channel, *placed);
         outcome.position = placed->position;
         context_.trace.Add(TraceKind::kStored, {topic_id, placed->queue}, placed->offset, 0, "", batch->client);
       } else {
@@ -405,17 +430,22 @@ void Sender::Append(ShardContext& context, Topic& topic, std::string record, log
 void Sender::Append(ShardContext& context, Topic& topic, Queue& queue, std::string record, log::Durability durability,
                     absl::AnyInvocable<void(absl::StatusOr<Placed>) &&> done) {
   // Asked first, so that what is refused at once takes no offset.
-  if (absl::Status status = context.log->CanAppend(record.size(), log::AppendClass::kUser); !status.ok()) {
+  if (absl::Status status = context.log->CanAppend(record.size() + BytesForNumber(topic), log::AppendClass::kUser); !status.ok()) {
     return std::move(done)(ClientError(status));
   }
-  const Placed placed{.queue = queue.id.queue, .offset = queue.projected++};
+  Placed placed{.queue = queue.id.queue, .offset = queue.projected++};
+  if (topic.definition.numbers_channels) {
+    placed.number = context.state.GiveNumber(queue, *ParseMessageRecord(std::string_view(record)), placed.offset);
+    record.resize(record.size() + kChannelNumberBytes);
+    AddNumber(record.data(), record.size() - kChannelNumberBytes, placed.number);
+  }
   PlaceMessage(record, queue.id.topic_id, placed.queue, placed.offset, NextStoreTime(context));
   ++topic.messages_in;
   topic.bytes_in += record.size();
   context.log->Append(log::RecordType::kMessage, std::move(record), durability, log::AppendClass::kUser,
                       [&context, id = queue.id, term = context.term, placed, done = std::move(done)](
                           const absl::StatusOr<log::RecordPlace>& place) mutable {
-                        if (place.ok()) return std::move(done)(Placed{placed.queue, placed.offset, place->position});
+                        if (place.ok()) return std::move(done)(Placed{placed.queue, placed.offset, place->position, placed.number});
                         // Refused while it waited (the disk filled): so was all that waited behind it, and nothing was taken
                         // since. The offset is given again, else the queue would have a hole.
                         if (context.term == term) context.state.TakeBack(id, placed.offset);

@@ -69,6 +69,7 @@ class ChannelWalk {
   }
 
   absl::Status Begin() {
+    if (command_.which == WhichChannels::kStored) context_.state.WritePendingChannels();
     if (command_.page.empty())
       return command_.search.empty() ? absl::OkStatus() : Add({MessageGroupHash(command_.search), command_.search});
     if (!absl::SimpleAtoi(command_.page, &after_))
@@ -79,7 +80,7 @@ class ChannelWalk {
 
   absl::StatusOr<std::optional<ChannelRows::Named>> NextInQueue() const {
     const index::QueueId id = topic_->queues[queue_]->id;
-    if (command_.which == WhichChannels::kStored) return context_.state.channels().ChannelAfter(id, after_);
+    if (command_.which == WhichChannels::kStored) return context_.state.channels().ChannelAfter({id, after_});
     const SubscribedQueue* const own = QueueIn(place_, id.queue);
     const ChannelQueue* const channels = own == nullptr ? nullptr : own->progress.channels();
     const std::optional<uint64_t> hash = channels == nullptr ? std::nullopt : channels->WantedAfter(after_);
@@ -92,12 +93,12 @@ class ChannelWalk {
   };
   absl::StatusOr<Counted> Count(const Queue& queue, uint64_t hash, int64_t from) const {
     Counted counted;
-    const auto count = [&counted](int64_t offset) {
-      if (counted.messages == 0) counted.first = offset;
+    const auto count = [&counted](const ChannelRows::Found& message) {
+      if (counted.messages == 0) counted.first = message.offset;
       return ++counted.messages < ChannelState::kMostCounted;
     };
-    FULMAR_RETURN_IF_ERROR(context_.state.channels().ForEachMessage(queue.id, hash, std::max(from, queue.counters.min),
-                                                                    queue.counters.next, count));
+    FULMAR_RETURN_IF_ERROR(context_.state.channels().ForEachMessage(
+        {queue.id, hash}, std::max(from, queue.counters.min), queue.counters.next, count));
     common::CountVisits(common::kVisitsPerLookUp + static_cast<size_t>(counted.messages));
     return counted;
   }

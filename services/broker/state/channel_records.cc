@@ -52,7 +52,9 @@ std::string EncodeChannelKey(const ChannelKey& key) {
 std::optional<ChannelKey> DecodeChannelKey(std::string_view bytes) {
   if (bytes.size() <= kNameOfKeyAt || bytes[0] != kChannelKind) return std::nullopt;
   const auto kind = static_cast<ChannelKey::Kind>(bytes[1]);
-  if (kind != ChannelKey::Kind::kPosition && kind != ChannelKey::Kind::kSubscriber) return std::nullopt;
+  if (kind != ChannelKey::Kind::kCounter && kind != ChannelKey::Kind::kPosition &&
+      kind != ChannelKey::Kind::kSubscriber)
+    return std::nullopt;
   return ChannelKey{.kind = kind,
                     .topic_id = index::ReadBigEndian32(bytes.substr(kTopicOfKeyAt)),
                     .group_id = index::ReadBigEndian64(bytes.substr(kGroupOfKeyAt)),
@@ -62,6 +64,26 @@ std::optional<ChannelKey> DecodeChannelKey(std::string_view bytes) {
 
 std::string PrefixOfSubscribers(uint32_t topic_id, uint64_t group_id) {
   return EncodeChannelKey({ChannelKey::Kind::kSubscriber, topic_id, group_id, 0, ""}).substr(0, kOwnerOfKeyAt);
+}
+
+std::string KeyOfChannelCounter(index::QueueId queue, std::string_view channel) {
+  return EncodeChannelKey({ChannelKey::Kind::kCounter, queue.topic_id, 0, static_cast<uint64_t>(queue.queue), channel});
+}
+
+std::string EncodeChannelCounter(ChannelCounter counter) {
+  std::string value;
+  index::ByteWriter(value).Varints(kChannelLayout, counter.next, counter.copies);
+  return value;
+}
+
+absl::StatusOr<ChannelCounter> DecodeChannelCounter(std::string_view value) {
+  index::ByteReader reader(value);
+  if (reader.U8() != kChannelLayout) reader.Fail();
+  const auto next = static_cast<int64_t>(reader.Varint());
+  const uint64_t copies = reader.Varint();
+  if (next < 0 || copies > UINT8_MAX) reader.Fail();
+  FULMAR_RETURN_IF_ERROR(reader.Finish("counter of a channel"));
+  return ChannelCounter{next, static_cast<uint8_t>(copies)};
 }
 
 std::string EncodeSubscribedAt(SubscribedAt at) {

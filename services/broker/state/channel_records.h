@@ -13,7 +13,7 @@
 
 namespace fulmar::broker {
 
-// What the log says about the readers of channels. FORMAT.md has the bytes. Decoding gives DataLoss on damage.
+// What the log says about channels and their readers. FORMAT.md has the bytes. Decoding gives DataLoss on damage.
 
 // A record kChannelRows is a list of these. The last one for each key counts, and an empty value removes the row.
 struct ChannelRow {
@@ -24,17 +24,26 @@ absl::StatusOr<std::vector<ChannelRow>> DecodeChannelRows(std::string_view body)
 
 // Groups are named by their ids, so their rows follow them when they are deleted and come back.
 struct ChannelKey {
-  enum class Kind : char { kPosition = 'p', kSubscriber = 's' };
+  enum class Kind : char { kCounter = 'n', kPosition = 'p', kSubscriber = 's' };
 
   Kind kind = Kind::kPosition;
   uint32_t topic_id = 0;
-  uint64_t group_id = 0;
-  uint64_t owner = 0;  // the number of the channel's queue, or the subscriber's ClientHash()
+  uint64_t group_id = 0;  // 0 for a counter
+  uint64_t owner = 0;     // the number of the channel's queue, or the subscriber's ClientHash()
   std::string_view channel;
 };
 std::string EncodeChannelKey(const ChannelKey& key);
 std::optional<ChannelKey> DecodeChannelKey(std::string_view bytes);
 std::string PrefixOfSubscribers(uint32_t topic_id, uint64_t group_id);
+
+// A counter has the number of the channel's next message. The messages say that too, so it is logged only after them.
+std::string KeyOfChannelCounter(index::QueueId queue, std::string_view channel);
+struct ChannelCounter {
+  int64_t next = 0;
+  uint8_t copies = 0;  // How often retention has written it again since the channel's last message, up to 255.
+};
+std::string EncodeChannelCounter(ChannelCounter counter);
+absl::StatusOr<ChannelCounter> DecodeChannelCounter(std::string_view value);
 
 // When a client has subscribed to a channel. This is the value of its row. Rows of version 0.3.0 have zeros.
 struct SubscribedAt {

@@ -24,7 +24,7 @@ using record_layout::kTopicIdAt, record_layout::kQueueAt, record_layout::kOffset
 constexpr size_t kTypeAt = 1, kFlagsAt = 2, kTagHashAt = 12, kBornTimeAt = 32;
 constexpr size_t kSizesAt = record_layout::kLengthsAt;
 constexpr size_t kParts = 7;
-constexpr uint16_t kHasDedupKey = 1, kHasGroup = 2, kHasSender = 4;
+constexpr uint16_t kHasDedupKey = 1, kHasGroup = 2, kHasSender = 4, kHasNumber = 8;
 constexpr size_t kMessageHeaderBytes = kSizesAt + kParts * sizeof(uint32_t);
 
 template <class T>
@@ -60,7 +60,7 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
   for (size_t part = 0; part < kParts; ++part) at += size_of(part);
   if (at > record.size()) return BadMessageRecord("of ", record.size(), " bytes has parts of ", at, " bytes");
   const auto flags = Load<uint16_t>(record, kFlagsAt);
-  if ((flags & ~(kHasDedupKey | kHasGroup | kHasSender)) != 0) return BadMessageRecord("has flags ", flags, ", which this program does not know");
+  if ((flags & ~(kHasDedupKey | kHasGroup | kHasSender | kHasNumber)) != 0) return BadMessageRecord("has flags ", flags, ", which this program does not know");
   uint64_t group_hash = 0, sender = 0;
   std::string_view dedup_key;
   if ((flags & kHasGroup) != 0) {
@@ -79,6 +79,13 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
     if (record.size() - at < kDedupKeyBytes) return BadMessageRecord("of ", record.size(), " bytes lacks its dedup key");
     dedup_key = record.substr(at, kDedupKeyBytes);
     at += kDedupKeyBytes;
+  }
+  int64_t number = kNoNumber;
+  if ((flags & kHasNumber) != 0) {
+    if (record.size() - at < kChannelNumberBytes) return BadMessageRecord("of ", record.size(), " bytes lacks its number");
+    number = Load<int64_t>(record, at);
+    if (number < 0) return BadMessageRecord("has the impossible number ", number);
+    at += kChannelNumberBytes;
   }
   if (at != record.size()) return BadMessageRecord("of ", record.size(), " bytes has parts of ", at, " bytes");
 
@@ -101,7 +108,8 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
                      .origin_id = take(6),
                      .dedup_key = dedup_key,
                      .group_hash = group_hash,
-                     .sender = sender};
+                     .sender = sender,
+                     .number = number};
 }
 
 void AppendMessageRecord(const MessageView& message, std::string& out) {
@@ -169,6 +177,15 @@ void AddSender(std::string& record, uint64_t sender) {
 void AddDedupKey(std::string& record, std::string_view key) {
   AddFlag(record, kHasDedupKey);
   record.append(key.substr(0, kDedupKeyBytes));
+}
+
+void AddNumber(char* record, size_t bytes, int64_t number) {
+  Store<uint16_t>(record, kFlagsAt, static_cast<uint16_t>(Load<uint16_t>({record, bytes}, kFlagsAt) | kHasNumber));
+  Store<int64_t>(record, bytes, number);
+}
+
+int64_t NumberOfRecord(std::string_view record) {
+  return (Load<uint16_t>(record, kFlagsAt) & kHasNumber) == 0 ? kNoNumber : Load<int64_t>(record, record.size() - kChannelNumberBytes);
 }
 
 // SipHash-2-4 with a fixed key. The value decides in which queue a group lies: it can never change.

@@ -11,6 +11,9 @@
 
 namespace fulmar::broker {
 
+// A message's *number* is its place in its channel, from 0. Clients know it as an offset. Only topics with `numbers_channels` give them.
+inline constexpr int64_t kNoNumber = -1;
+
 // The body of a log::RecordType::kMessage record. The variable parts are already in the shape in which they leave again on the wire, so that
 // delivery copies them and encodes only what the delivery itself decides.
 //
@@ -27,6 +30,7 @@ namespace fulmar::broker {
 //   u64 group_hash                      only with flag 2: MessageGroupHash(message group)
 //   u64 sender                          only with flag 4: ClientHash() of who sent it; half messages have one
 //   dedup key                           16 bytes, only with flag 1: sent to a topic with a dedup window (dedup.h)
+//   i64 number                          only with flag 8: its number in its channel
 struct MessageView {
   uint8_t type = 0;  // v2 MessageType number
   uint32_t topic_id = 0;
@@ -39,6 +43,7 @@ struct MessageView {
   std::string_view dedup_key;  // empty or kDedupKeyBytes; EncodeMessageRecord() leaves it out: a copy is another message
   uint64_t group_hash = 0;  // of its message group; 0: it has none
   uint64_t sender = 0;      // of a half message; 0: not known. EncodeMessageRecord() leaves it out
+  int64_t number = kNoNumber;  // EncodeMessageRecord() leaves it out
 };
 
 // Views into `record`, which must outlive the result. DataLoss on damage; never reads outside.
@@ -58,6 +63,11 @@ inline constexpr size_t kDedupKeyBytes = 16;
 // Each to a record of EncodeMessageRecord(), once, the sender first.
 void AddSender(std::string& record, uint64_t sender);
 void AddDedupKey(std::string& record, std::string_view key);
+// After all else, to a record of `bytes` that has room for kChannelNumberBytes more.
+inline constexpr size_t kChannelNumberBytes = sizeof(int64_t);
+void AddNumber(char* record, size_t bytes, int64_t number);
+// Of a record that ParseMessageRecord() has accepted.
+int64_t NumberOfRecord(std::string_view record);
 // Names a message group everywhere in the server, and chooses its queue. Never 0 for a name, 0 for "".
 uint64_t MessageGroupHash(std::string_view message_group);
 // Names a client id where there is no room for it. Never 0 for a name, 0 for "".

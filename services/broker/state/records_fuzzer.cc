@@ -4,16 +4,21 @@
 #include <string_view>
 
 #include "services/broker/state/channel_records.h"
+#include "services/broker/state/channel_runs.h"
 #include "services/broker/state/cleaning_records.h"
 #include "services/broker/state/dedup_index.h"
 #include "services/broker/state/held_records.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/records.h"
+#include "services/index/sighting.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace fulmar::broker;
   const std::string_view body(reinterpret_cast<const char*>(data), size);
   (void)DecodeChannelRows(body);
+  (void)DecodeChannelRun(body);
+  (void)fulmar::index::DecodeSighting(body);
+  (void)DecodeChannelCounter(body);
   (void)DecodeStoredPosition(body);
   (void)DecodeTopicCopy(body);
   (void)DecodeTopicDeleted(body);

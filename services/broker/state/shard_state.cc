@@ -36,11 +36,18 @@ absl::Status ShardState::Load(ShardState* loaded) {
   FULMAR_RETURN_IF_ERROR(index::CheckIndexFormat(kv_));
   index_format_ = index::ReadIndexFormat(kv_);
   applied_ = index::ReadApplied(kv_);
+  changed_ = applied_.position;
   FULMAR_RETURN_IF_ERROR(format_.Load(kv_));
+  if (const std::optional<std::string> row = kv_.Get(index::SightingKey(""))) {
+    FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(*row));
+    FULMAR_ASSIGN_OR_RETURN(sighting_, index::DecodeSighting(stored.body));
+    sighting_at_ = stored.position;
+  }
   dedup_.Load(applied_.position);
   FULMAR_RETURN_IF_ERROR(held_.Load());
   FULMAR_RETURN_IF_ERROR(keys_of_messages_.Load());
   FULMAR_RETURN_IF_ERROR(deleted_topic_rows_.Load());
+  FULMAR_RETURN_IF_ERROR(channels_.Load());
   if (loaded != nullptr) {
     topics_.swap(loaded->topics_);
     topics_by_id_.swap(loaded->topics_by_id_);
@@ -194,7 +201,7 @@ void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
   }
   for (Queue* queue : touched_) ReportDamage(WriteGroups(*queue));
   ReportDamage(entries_.Finish(index_format_));
-  channels_.EndEntry(batch_);
+  channels_.EndEntry(entry.end, format_version(), batch_);
   if (!damage().ok()) return changes.Clear();
   held_.Finish(batch_);
   keys_of_messages_.EndEntry(absl::ToUnixMillis(entry.time), batch_, index_format_);
@@ -204,6 +211,7 @@ void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
     queue->touched = false;
   }
   applied_ = {entry.index, entry.term, entry.end};
+  if (log::SaysMoreThanSightings(entry)) changed_ = entry.end;
   index::PutApplied(batch_, applied_);
   kv_.Write(batch_);
 }
@@ -229,7 +237,8 @@ absl::Status ShardState::ApplyRecord(const log::AppliedRecord& record, Changes& 
     case log::RecordType::kMessagesRemoved: return ApplyRemoved(record);
     case log::RecordType::kShardFormat: return ApplyFormat(record, changes);
     case log::RecordType::kSubscriptionCopy: return ApplySubscription(record, changes);
-    case log::RecordType::kChannelRows: return channels_.Apply(record.body.view(), record.position, batch_);
+    case log::RecordType::kSighting: return ApplySighting(record);
+    case log::RecordType::kChannelRows: return channels_.Apply(record.body.view(), record.position);
     default: return absl::DataLossError("this version does not know its type");
   }
 }
@@ -254,7 +263,7 @@ void ShardState::AttachQueues(Topic& topic) {
   if (!parsed.ok()) return parsed.status();
   const MessageView& message = *parsed;  // too large to copy for each message
   AddLookups(keys_of_messages_, message, record.position, static_cast<uint32_t>(record.body.size()), /*held=*/false);
-  if (message.type == kLiteMessage) NoteInChannel(message);
+  if (message.type == kLiteMessage) ReportDamage(NoteInChannel(message, record));
   AddEntry({message.topic_id, message.queue},
            {.offset = message.offset,
             .position = record.position,
@@ -449,7 +458,7 @@ void ShardState::RemoveQueues(uint32_t topic_id, LogPosition record, Changes& ch
     std::erase_if(changes.moved, [&it](const auto& moved) { return moved.first == it->second.get(); });
   }
   last_queue_ = nullptr;
-  channels_.ForgetAddedOf(topic_id);
+  channels_.RemoveMessagesOf(topic_id, batch_);
   RemoveRowsOfGroups(topic_id, record);
 }
 
@@ -531,6 +540,13 @@ absl::Status ShardState::ApplyFormat(const log::AppliedRecord& record, Changes& 
   return absl::OkStatus();
 }
 
+absl::Status ShardState::ApplySighting(const log::AppliedRecord& record) {
+  FULMAR_ASSIGN_OR_RETURN(sighting_, index::DecodeSighting(record.body.view()));
+  sighting_at_ = record.position;
+  batch_.Put(index::SightingKey(""), index::EncodeStored(record.position, record.body.view()));
+  return absl::OkStatus();
+}
+
 absl::Status ShardState::ApplyHandleKey(const log::AppliedRecord& record, Changes& changes) {
   FULMAR_ASSIGN_OR_RETURN(const HandleKey key, DecodeHandleKey(record.body.view()));
   keys_[key.id] = {key, record.position};
@@ -584,10 +600,11 @@ absl::Status ShardState::ApplyProgress(const log::AppliedRecord& record) {
 int64_t ShardState::look_ups_owed() const {
   constexpr int64_t kLogBytesPerLookUp = kLogBytesPerSlice / static_cast<int64_t>(kLookUpsPerSlice);
   return 2 * added_.log_bytes / kLogBytesPerLookUp + added_.entry_rows / static_cast<int64_t>(kGroupRowsPerLookUp) + 3 * added_.held_messages +
-         added_.dedup_keys + 2 * channels_.rows_applied();
+         added_.dedup_keys + 2 * channels_.rows_written();
 }
 
 absl::StatusOr<bool> ShardState::Trim(LogPosition begin, TrimPlace& at, size_t max, absl::FunctionRef<void(Queue&)> on_moved) {
+  if (!std::exchange(at.has_begun, true)) WritePendingChannels();
   if (!damage().ok()) return damage();
   batch_.Clear();
   size_t left = max;
@@ -609,7 +626,7 @@ absl::Status ShardState::TrimQueues(LogPosition begin, TrimPlace& at, size_t& le
   const common::SliceBudget budget;  // `on_moved` visits all groups of a queue
   for (auto it = queues_.lower_bound(at.queue); it != queues_.end();) {
     Queue& queue = *it->second;
-    if (at.queue != queue.id) at = {.queue = queue.id};
+    if (at.queue != queue.id) at = {.has_begun = true, .queue = queue.id};
     if (left == 0 || budget.spent()) return absl::OkStatus();
     FULMAR_ASSIGN_OR_RETURN(const bool done, queue.has_copies() ? TrimCarried(queue, begin, at, left, on_moved) : TrimEntries(queue, begin, left, on_moved));
     if (!done) return absl::OkStatus();
@@ -731,6 +748,7 @@ std::vector<std::pair<log::RecordType, std::string>> ShardState::SnapshotsBelow(
   };
   if (at.tables_done == 0) {
     if (format_.LiesBelow(position)) add(log::RecordType::kShardFormat, index::EncodeFormatRecord(format_version()));
+    if (sighting_.leadership != 0 && sighting_at_ < position) add(log::RecordType::kSighting, index::Encode(sighting_));
     for (const auto& [id, key] : keys_) {
       if (key.copy < position) add(log::RecordType::kHandleKey, EncodeHandleKey(key.key));
     }
@@ -762,7 +780,10 @@ bool ShardState::IsEnding(const index::SubscriptionId& id) const {
 }
 
 void ShardState::ResetProjections() {
-  for (auto& [id, queue] : queues_) queue->projected = queue->counters.next;
+  for (auto& [id, queue] : queues_) {
+    queue->projected = queue->counters.next;
+    if (queue->has_groups()) queue->groups->given.reset();
+  }
   for (auto& [name, topic] : topics_) {
     topic->deleting = topic->closing = false;
     topic->left = topic->definition.deleted.has_value();
@@ -773,7 +794,9 @@ void ShardState::ResetProjections() {
 
 void ShardState::TakeBack(index::QueueId id, int64_t offset) {
   const auto queue = queues_.find(id);  // gone with its topic, perhaps
-  if (queue != queues_.end()) queue->second->projected = std::min(queue->second->projected, offset);
+  if (queue == queues_.end()) return;
+  queue->second->projected = std::min(queue->second->projected, offset);
+  if (queue->second->has_groups() && queue->second->groups->given != nullptr) queue->second->groups->given->TakeBack(offset);
 }
 
 }  // namespace fulmar::broker

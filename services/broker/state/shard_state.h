@@ -17,6 +17,7 @@
 #include "services/broker/state/channel_rows.h"
 #include "services/broker/state/dedup_index.h"
 #include "services/broker/state/deleted_topic_rows.h"
+#include "services/broker/state/given_numbers.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/held_messages.h"
 #include "services/broker/state/open_block.h"
@@ -25,6 +26,7 @@
 #include "services/common/base/ids.h"
 #include "services/common/threads/long_work.h"
 #include "services/index/format_record.h"
+#include "services/index/sighting.h"
 #include "services/index/subscription_table.h"
 #include "services/index/definitions.h"
 #include "services/index/deleted.h"
@@ -44,6 +46,7 @@ struct GroupsOfQueue {
   int64_t singles_below = 0;  // no message from this offset on has a single row
   LogPosition newest;         // the value of its NewestInGroupKey(); 0: it has none
   OpenBlock open_block;
+  std::unique_ptr<GivenNumbers> given;  // leader only, and null unless messages of channels are on their way
 };
 
 struct Queue {
@@ -166,7 +169,7 @@ class ShardState {
   // one goes on. True: all is done. DataLoss: the index is damaged, see damage().
   // Crash: each slice is one batch, after which the index is right without the later ones. Queues come first, because their entries name held messages.
   struct TrimPlace {
-    bool queues_done = false, progress_done = false, channels_done = false;
+    bool has_begun = false, queues_done = false, progress_done = false, channels_done = false;
     index::QueueId queue;
     int64_t offset = 0;      // in that queue, if it has copies
     bool some_stay = false;  // of its entries below that
@@ -225,6 +228,10 @@ class ShardState {
   void ForEachOfGroup(Queue& queue, uint64_t group, int64_t from, int64_t to, index::GroupIndex::Visit visit);
   const HeldMessages& held() const { return held_; }
   const ChannelRows& channels() const { return channels_; }
+  // Before a walk over several channels. Not said by the log, so equal logs may cut the runs of channels differently.
+  void WritePendingChannels();
+  // Leader only: the number in its channel of the message that gets this offset.
+  int64_t GiveNumber(Queue& queue, const MessageView& message, int64_t offset);
   const DedupIndex& dedup() const { return dedup_; }
   // Removes a slice of the entries whose window is over. Not said by the log: until all are gone, equal logs may differ in them.
   size_t ExpireDedup(size_t slice, int64_t now_ms);  // returns how many rows it has looked at
@@ -233,6 +240,9 @@ class ShardState {
   // One slice of DedupIndex::NextBelow(), with the entries whose window is not over.
   std::vector<DedupEntry> NextInDedupWindow(std::string& from, LogPosition to) const;
   const log::AppliedPoint& applied() const { return applied_; }
+  // What the log has stored of the offset service, and the position that the service is to store of the log.
+  const index::Sighting& sighting() const { return sighting_; }
+  LogPosition changed() const { return changed_; }
 
   // Progress that a leader wrote into the log because the offset service was away.
   struct LoggedProgress {
@@ -299,7 +309,7 @@ class ShardState {
   // These six are in shard_state_groups.cc.
   absl::Status LoadGroups();
   void NoteInGroup(Queue& queue, const index::QueueEntry& entry);
-  void NoteInChannel(const MessageView& message);
+  absl::Status NoteInChannel(const MessageView& message, const log::AppliedRecord& record);
   // For a queue that the entry which is being applied has changed.
   absl::Status WriteGroups(Queue& queue);
   // Removes what names the messages from `from` on, at most up to `end`. Returns how far it has come.
@@ -329,6 +339,7 @@ class ShardState {
   absl::Status ApplyGroupDeleted(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplySubscription(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyFormat(const log::AppliedRecord& record, Changes& changes);
+  absl::Status ApplySighting(const log::AppliedRecord& record);
   absl::Status ApplyHandleKey(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyCounters(const log::AppliedRecord& record, Changes& changes);
   void LengthenRing(Queue& queue, int64_t now_ms);
@@ -364,6 +375,8 @@ class ShardState {
   common::GrowingMap<index::QueueId, std::unique_ptr<Queue>> queues_;
   index::SubscriptionTable subscriptions_;
   index::StoredFormat format_;
+  index::Sighting sighting_;
+  LogPosition sighting_at_, changed_;
   absl::btree_map<uint8_t, KeyCopy> keys_;
   common::GrowingMap<ProgressId, LoggedProgress> logged_progress_;
   absl::btree_set<std::pair<uint32_t, std::string>> logged_groups_;  // topic id and group of those rows

@@ -42,7 +42,7 @@ absl::Status ShardState::ApplyCarried(const log::AppliedRecord& record, Changes&
   counters.next = std::max(counters.next, entry.offset + 1);
   queue.newest_copy = record.position;
   if (entry.group != 0) NoteInGroup(queue, entry);
-  if (entry.group != 0) NoteInChannel(message);
+  if (entry.group != 0) ReportDamage(NoteInChannel(message, record));
   queue.Edited();
   Touch(queue, changes);
   return absl::OkStatus();

@@ -36,18 +36,47 @@ void ShardState::NoteInGroup(Queue& queue, const index::QueueEntry& entry) {
   }
 }
 
-void ShardState::NoteInChannel(const MessageView& message) {
-  const std::string_view channel = ChannelOf(message);
-  if (channel.empty()) return;
+absl::Status ShardState::NoteInChannel(const MessageView& message, const log::AppliedRecord& record) {
   const index::QueueId id{message.topic_id, message.queue};
-  channels_.Add({id, message.group_hash, message.offset, channel});
+  const ChannelRows::Message row{
+      {id, message.group_hash}, message.offset, message.number, ChannelOf(message), record.position};
+  if (row.name.empty()) return absl::OkStatus();
+  // An index that is being rebuilt may meet numbers before the record of the format version.
+  const bool has_runs = format_version() >= kFormatWithChannelRuns || message.number != kNoNumber;
+  if (has_runs && record.type == log::RecordType::kMessage) {
+    channels_.Add(row);
+    return absl::OkStatus();
+  }
   int64_t& singles_below = EnsureQueue(id).EnsureGroups().singles_below;
   singles_below = std::max(singles_below, message.offset + 1);
+  return channels_.AddSingle(row);
+}
+
+void ShardState::WritePendingChannels() {
+  if (!damage().ok()) return;
+  index::KvBatch batch;
+  channels_.WritePending(batch);
+  if (!batch.empty()) kv_.Write(batch);
+}
+
+int64_t ShardState::GiveNumber(Queue& queue, const MessageView& message, int64_t offset) {
+  std::unique_ptr<GivenNumbers>& given = queue.EnsureGroups().given;
+  if (given == nullptr) given = std::make_unique<GivenNumbers>();
+  return given->Give(message.group_hash, offset, [&] {
+    const absl::StatusOr<int64_t> next = channels_.NextNumber({queue.id, message.group_hash}, ChannelOf(message));
+    ReportDamage(next.status());
+    return next.value_or(0);
+  });
 }
 
 absl::Status ShardState::WriteGroups(Queue& queue) {
   const int64_t old_end = std::exchange(queue.next_in_index, queue.counters.next);
-  if (!queue.has_groups() || index_format_ < index::kIndexFormatWithBlocks) return absl::OkStatus();
+  if (!queue.has_groups()) return absl::OkStatus();
+  if (std::unique_ptr<GivenNumbers>& given = queue.groups->given) {
+    given->ForgetBelow(queue.counters.next);
+    if (given->empty()) given.reset();
+  }
+  if (index_format_ < index::kIndexFormatWithBlocks) return absl::OkStatus();
   if (const LogPosition newest = queue.groups->newest; newest.value != 0 && newest >= applied_.position)
     batch_.Put(index::NewestInGroupKey(queue.id), index::EncodeStored(newest, {}));
   return entries_.CloseBlocks(queue.id, old_end, queue.counters.next);

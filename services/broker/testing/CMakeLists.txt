@@ -49,7 +49,7 @@ fulmar_test(shard_claim_test SRCS shard_claim_test.cc shard_first_delivery_test.
 fulmar_test(shard_last_message_test SRCS shard_last_message_test.cc DEPS fulmar_shard_world)
 
 # The channels of lite topics.
-fulmar_test(shard_channels_test SRCS models/shard_channels_model_test.cc shard_channel_owners_test.cc shard_channels_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_channels_test SRCS models/shard_channels_model_test.cc shard_channel_numbers_test.cc shard_channel_owners_test.cc shard_channels_test.cc DEPS fulmar_shard_world)
 
 # Work that is done once for a batch; the wrap of serials.
 fulmar_test(shard_batches_test SRCS shard_batches_test.cc DEPS fulmar_shard_world)

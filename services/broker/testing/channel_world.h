@@ -24,6 +24,7 @@ struct ChannelWorld : ShardWorld {
     options.log.segment_bytes = 256 << 10;
     definitions.SetVersion(1000);
     topic() = {.name = "chat", .topic_id = 900, .version = 900, .type = index::TopicType::kLite, .queues = 2};
+    topic().numbers_channels = true;
     group() = {.name = "g", .version = 1, .retry = {.max_attempts = 1000, .delays = {absl::Seconds(1)}}};
   }
   index::TopicDefinition& topic() { return definitions.topics["chat"]; }

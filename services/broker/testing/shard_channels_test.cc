@@ -43,6 +43,7 @@ class ChannelsTest : public testing::Test, public ChannelWorld {
     for (auto from = bodies.begin(); from != bodies.end(); from += 500) Say({from, from + 500});
   }
   size_t Rows(const std::string& prefix) {
+    List({});  // which writes the pending ones
     size_t rows = 0;
     for (const auto row = kv->Scan(prefix, index::PrefixEnd(prefix)); row->Valid(); row->Next()) ++rows;
     return rows;
@@ -676,8 +677,9 @@ TEST_F(ChannelsTest, Report10722AChannelGoesWithItsMessagesButItsSubscriberStays
   FillLog();
   Pass(absl::Minutes(3));
 
-  EXPECT_EQ(Rows("o") + Rows("zp"), 0U);
-  EXPECT_EQ(Rows("z"), 2U);
+  EXPECT_EQ(Rows("o") + Rows("zm") + Rows("zp"), 0U);
+  EXPECT_EQ(Rows("zs"), 1U);
+  EXPECT_EQ(Rows("zn"), 300U) << "only the counters stay";
   Crash();
   Say({"late-1"});
   EXPECT_THAT(Read("y"), ElementsAre("late-1"));

@@ -14,6 +14,8 @@ inline constexpr uint32_t kFormatWithLastingFilters = 3;  // and with all else t
 inline constexpr uint32_t kFormatWithUndelete = kFormatWithLastingFilters;
 inline constexpr uint32_t kFormatWithChannels = kFormatWithLastingFilters;
 inline constexpr uint32_t kFormatWithKindsOfReaders = 4;
+inline constexpr uint32_t kFormatWithChannelRuns = kFormatWithKindsOfReaders;  // and with numbers in channels
+inline constexpr uint32_t kFormatWithIdentities = kFormatWithKindsOfReaders;   // rosters and sightings
 inline constexpr uint32_t kNewestFormatVersion = kFormatWithKindsOfReaders;
 
 // Programs and logs from before format versions say 0.

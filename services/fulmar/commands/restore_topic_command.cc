@@ -244,6 +244,9 @@ void SayWhatIsCopied(const TopicInBackup& topic, const std::string& to, bool exi
   if (!topic.delayed().empty()) std::cout << ", and " << topic.delayed().size() << " that were still delayed";
   std::cout << ".\nIts groups get all of them, also those that they had consumed. "
             << "Messages that were sent after these generations are missing.\n";
+  if (topic.definition()->type == index::TopicType::kLite)
+    std::cout
+        << "The copies get new offsets in their channels. A reader that has kept an offset must not resume by it.\n";
   if (topic.open_transactions() > 0)
     std::cout << topic.open_transactions() << " half messages are left out, because their transactions were open.\n";
   if (topic.namesakes() > 1)

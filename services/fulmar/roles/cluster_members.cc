@@ -201,7 +201,8 @@ void ClusterMembers::KnowOwnLog(const log::ReplicaGroup& group) {
   const bool is_shard = service() == Role::kBroker;
   members::Directory::OwnLog own{.identity = is_shard ? link_->known_log() : 0,
                                  .term = static_cast<uint64_t>(group.term.value),
-                                 .leader = group.leader};
+                                 .leader = group.leader,
+                                 .history = group.history};
   for (const log::ReplicaState& replica : group.replicas) {
     if (group.has_log) own.members.insert(replica.id);
     if (group.has_log && replica.voter) own.voters.insert(replica.id);

@@ -21,6 +21,7 @@ std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const ReplicaLink& lin
         "empty data folder and an id that none has had (see `fulmarctl shard add --help`). "
         "Keep this folder if another replica was restored or recovered: it may have messages that the others lack")));
   });
+  joiner->OnRetired([&process](const std::string& why) { process.End(absl::FailedPreconditionError(why)); });
   joiner->JoinOnlyIf([&process, &members, log_name = link.log_name(), id = link.replicas().own_id] {
     const std::optional<std::string> owner = members.directory().OwnerOfId();
     if (!owner || owner->empty()) return owner.has_value();

@@ -18,9 +18,10 @@ namespace fulmar::index {
 
 // Finds the messages of one message group in a queue.
 //
-// Up to format 2, each such message has a *single row*. From format 3 on, only carried messages and
-// those of channels get one. Others are written when their queue has filled a *block* of 4,096 offsets, in 64 rows by
-// the hash of the group. The last block of a queue is open and has no rows: its entries name their groups themselves.
+// Up to format 2, each such message has a *single row*. From format 3 on, only carried messages get one, and
+// those of channels before format version 4. Others are written when their queue has filled a *block* of 4,096 offsets,
+// in 64 rows by the hash of the group. The last block of a queue is open and has no rows: its entries name their groups
+// themselves.
 //
 //   bytes of the key                                                            value
 //   'o' topic_id u32 | queue u32 | group u64 | offset u64                       nothing

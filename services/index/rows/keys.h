@@ -20,6 +20,7 @@
 //   'a'                                                       applied point: index u64 | term u64 | position u64
 //   'f'                                                       format of the index u32 | from version 2 on: the log's format version u32
 //   'v'                                                       stored: the record of that format version (index/format_record.h)
+//   'W' shard                                                 stored: Sighting; in a shard's index, that of the offset service, without a name
 //   's' group 0 topic_id u32                                  stored: SubscriptionDefinition
 //   'q' topic_id u32 | queue u32 | offset u64                 queue entry: position u64 | length u32 | tag hash u32 | store time i64 ms
 //                                                             | id i64, only of a message that was held: its body lies where 'w' 'i' says
@@ -43,7 +44,7 @@
 //   'w' 'd' position u64                                      id i64: who ended (was released or dropped) by the record there
 //   'w' 'n'                                                   counts and bytes of what waits
 //   'd' ...                                                   messages inside dedup windows, a broker shard only; see broker/dedup_index.h
-//   'z' ...                                                   the readers of channels, a broker shard only; see broker/state/channel_rows.h
+//   'z' ...                                                   channels and their readers, a broker shard only; see broker/state/channel_rows.h
 //   offset service only:
 //   'k' shard                                                 stored: term i64 (the claim)
 //   'n'                                                       stored: next topic id u32 | last definition version u64

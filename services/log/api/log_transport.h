@@ -38,6 +38,14 @@ struct DiskReport {
   uint64_t kept_bytes = 0;  // of the free ones, for cleaning; not sent, because all replicas keep about as much
 };
 
+// Who sends a message, and what it knows of the members (format/roster.h). Earlier versions say zeros.
+struct Standing {
+  uint64_t history = 0;
+  uint64_t folder = 0;
+  LogIndex members_index;           // of the last change of members that it has applied
+  uint64_t folder_of_receiver = 0;  // 0: it knows none
+};
+
 // A Raft message on its way to another replica. The Raft engine knows entries without their payloads; those of the records
 // that this message carries are beside it, in order, and the transport sends both together.
 struct ReplicaMessage {
@@ -61,6 +69,7 @@ struct ReplicaMessage {
   uint64_t older_replica = 0;
   // Of an offer to begin anew, from a leader that gives references to its far segments: what it had applied. Else 0.
   LogIndex offered_with_far;
+  Standing standing;
 };
 
 // How the replicas of a shard reach each other. Called on the shard executor, must not block; messages may be lost,

@@ -1,6 +1,7 @@
 #ifndef FULMAR_LOG_REPLICATED_LOG_H_
 #define FULMAR_LOG_REPLICATED_LOG_H_
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <memory>
@@ -16,6 +17,7 @@
 #include "absl/time/time.h"
 #include "absl/types/span.h"
 #include "services/common/base/bytes.h"
+#include "services/common/base/format_version.h"
 #include "services/common/base/ids.h"
 #include "services/common/files/async_writes.h"
 #include "services/common/files/files.h"
@@ -60,6 +62,10 @@ struct AppliedEntry {
   absl::Span<const AppliedRecord> records;
 };
 
+inline bool SaysMoreThanSightings(const AppliedEntry& entry) {
+  return std::ranges::any_of(entry.records, [](const AppliedRecord& record) { return record.type != RecordType::kSighting; });
+}
+
 // Up to where a state machine has applied the log; stored by it with its state.
 struct AppliedPoint {
   LogIndex index;        // 0: nothing
@@ -101,6 +107,8 @@ class StateMachine {
   virtual std::unique_ptr<StoreReader> ReadStore() { return nullptr; }
   // The newest format in which this replica takes a store. Cheap.
   virtual uint32_t NewestStoreFormat() const { return 1; }
+  // The format version of what was applied. Cheap.
+  virtual uint32_t FormatVersion() const { return kFirstFormatVersion; }
   // The other end, on that replica, after Forget(). Null: Apply() gets every entry.
   virtual std::unique_ptr<StoreWriter> WriteStore() { return nullptr; }
   // The writer has finished: the store knows the log up to `applied`, and Apply() goes on behind that.
@@ -154,6 +162,7 @@ struct ReplicaGroup {
   uint64_t own = 0;
   uint64_t leader = 0;     // 0: none is known here
   Term term;
+  uint64_t history = 0;    // as its roster names it; 0: it has none
   bool has_log = false;    // at least one entry; without any it is new, or has lost its disk
   bool offered_log = false;  // a leader offers it a new log, which it is preparing to take
   bool following = false;  // another one leads, and this one lacks little of what that has applied: it could take over
@@ -167,6 +176,7 @@ struct MemberChange {
   enum class Kind : uint8_t { kAddLearner, kAddVoter, kRemove };  // a voter that is added as a learner becomes one
   Kind kind = Kind::kAddLearner;
   uint64_t id = 0;
+  bool retires = false;  // with kRemove, from format version 4 on: no member gets this id again
 };
 
 struct LogStats {
@@ -278,7 +288,7 @@ class ReplicatedLog {
   virtual ReplicaGroup Replicas() const = 0;
   // Several changes take effect together. `done` on the shard executor when they have, or never will.
   // Errors: Unavailable (not the leader, or an earlier change is under way), InvalidArgument (no such change can be made),
-  //         FailedPrecondition (a learner that lags too far to vote), Aborted (lost leadership: it may or may not happen).
+  //         FailedPrecondition (a learner that lags too far to vote), AlreadyExists (a retired id), Aborted (lost leadership: it may or may not happen).
   virtual void ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocable<void(absl::Status) &&> done) = 0;
   // Asks the voter `id` to lead as soon as it has everything. What comes of it is seen by OnFollower(); without it, this replica goes on.
   // Errors: Unavailable (not the leader), NotFound (no such voter).

@@ -218,6 +218,13 @@ absl::Status CheckNoLog(common::Files& files, const std::string& dir) {
   return taken ? absl::AlreadyExistsError(absl::StrCat(dir, " holds a log already")) : absl::OkStatus();
 }
 
+// The next leader names the new history, and binds the folders again.
+Roster RosterOfSurvivors(const RaftState& had, const std::vector<uint64_t>& survivors) {
+  Roster roster{.retired = had.roster.retired};
+  for (const uint64_t id : survivors) roster.retired.erase(id);
+  return roster;
+}
+
 // A log that nobody uses, with its state and its end.
 struct StoppedLog {
   std::unique_ptr<common::File> lock;
@@ -340,7 +347,8 @@ absl::Status GoOnAlone(common::Files& files, const std::string& dir, std::option
                            .members_index = last,
                            .voters = {had.node_id},
                            .committed = last,
-                           .committed_end = log.end.position});
+                           .committed_end = log.end.position,
+                           .roster = RosterOfSurvivors(had, {had.node_id})});
 }
 
 absl::Status GoOnTogether(common::Files& files, const std::string& dir, const std::vector<uint64_t>& survivors) {
@@ -356,7 +364,8 @@ absl::Status GoOnTogether(common::Files& files, const std::string& dir, const st
                            .members_index = had.members_index,
                            .voters = survivors,
                            .committed = had.committed,
-                           .committed_end = had.committed_end});
+                           .committed_end = had.committed_end,
+                           .roster = RosterOfSurvivors(had, survivors)});
 }
 
 absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& from, const std::string& to, uint64_t node_id, const CopyOptions& options) {

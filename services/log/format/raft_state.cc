@@ -19,7 +19,8 @@ constexpr size_t kVersionAt = 8, kCrcAt = 12, kSequenceAt = 16, kTermAt = 24, kV
                  kNameBytesAt = 92, kListsAt = 96;
 constexpr size_t kMaxMembers = 64;  // per list
 constexpr size_t kReplacedByAt = kRaftStateSlotBytes - 32;
-static_assert(kListsAt + kMaxShardNameBytes + 4 * kMaxMembers * 8 <= kReplacedByAt);
+constexpr size_t kFolderAt = 2400, kRosterBytesAt = 2408, kRosterAt = 2412;
+static_assert(kListsAt + kMaxShardNameBytes + 4 * kMaxMembers * 8 <= kFolderAt && kRosterAt + kMaxRosterBytes <= kReplacedByAt);
 
 uint32_t SlotCrc(std::string_view slot) {
   return common::Crc32cExtend(common::Crc32c(slot.substr(0, kCrcAt)), slot.substr(kSequenceAt));
@@ -62,6 +63,11 @@ std::string EncodeRaftStateSlot(const RaftStateSlot& slot) {
     }
   }
   std::copy(state.shard_name.begin(), state.shard_name.end(), list);
+  const std::string roster = EncodeRoster(state.roster);
+  FULMAR_CHECK(roster.size() <= kMaxRosterBytes);
+  Put<uint64_t>(out + kFolderAt, state.folder);
+  Put<uint32_t>(out + kRosterBytesAt, static_cast<uint32_t>(roster.size()));
+  std::copy(roster.begin(), roster.end(), out + kRosterAt);
   if (state.replaced_by.has_value()) {
     Put<int64_t>(out + kReplacedByAt, state.replaced_by->index.value);
     Put<int64_t>(out + kReplacedByAt + 8, state.replaced_by->term.value);
@@ -102,6 +108,10 @@ std::optional<RaftStateSlot> ParseRaftStateSlot(std::string_view bytes) {
     for (uint32_t i = 0; i < size; ++i, list += sizeof(uint64_t)) members->push_back(Get<uint64_t>(list));
   }
   state.shard_name.assign(list, name_bytes);
+  state.folder = Get<uint64_t>(in + kFolderAt);
+  std::optional<Roster> roster = ParseRoster(bytes.substr(kRosterAt, Get<uint32_t>(in + kRosterBytesAt)));
+  if (!roster.has_value()) return std::nullopt;
+  state.roster = *std::move(roster);
   if (const int64_t index = Get<int64_t>(in + kReplacedByAt); index > 0)
     state.replaced_by = LogStart{.index = {index},
                                  .term = {Get<int64_t>(in + kReplacedByAt + 8)},

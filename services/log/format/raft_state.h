@@ -13,6 +13,7 @@
 #include "services/common/base/ids.h"
 #include "services/common/files/files.h"
 #include "services/log/format/log_start.h"
+#include "services/log/format/roster.h"
 
 namespace fulmar::log {
 
@@ -34,6 +35,9 @@ struct RaftState {
   LogPosition committed_end;
   // The log is being replaced by one that begins here: whatever segments there are, they are void.
   std::optional<LogStart> replaced_by;
+  // Random, and drawn when the log is opened without one. Version 0.3.0 writes zeros over these two.
+  uint64_t folder = 0;
+  Roster roster = {};  // after the same change of members
 };
 
 // The file raft.state: two slots of 4096 bytes that are written one after the other, each synced before the next. So at
@@ -42,7 +46,8 @@ struct RaftState {
 //
 //   slot: magic 8, version u32, crc u32, then 8 each: sequence, term, vote, node id, committed index, committed end,
 //         members index; then u32 each: auto_leave, counts of voters, learners, outgoing voters, next learners, name bytes;
-//         then those members (8 each), then the name; and at its end, all 0 unless the log is being replaced: index, term, position and
+//         then those members (8 each), then the name; at byte 2400, the folder u64, the bytes of the roster u32, and the roster;
+//         and at its end, all 0 unless the log is being replaced: index, term, position and
 //         time of the entry behind which it will begin
 //
 // Threads: one at a time; calls block.

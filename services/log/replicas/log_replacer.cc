@@ -8,7 +8,7 @@
 namespace fulmar::log {
 namespace {
 
-// Position, time, and the change of members; 8 bytes each.
+// Position, time, and the change of members; 8 bytes each. The roster follows.
 constexpr size_t kOfferBytes = 24;
 
 }  // namespace
@@ -25,17 +25,20 @@ std::string BeginOffer::Encode() const {
   Put<int64_t>(bytes.data(), start.position.value);
   Put<int64_t>(bytes.data() + 8, start.time_ms);
   Put<int64_t>(bytes.data() + 16, members_index.value);
-  return bytes;
+  return bytes + EncodeRoster(roster);
 }
 
 std::optional<BeginOffer> BeginOffer::Parse(const RaftSnapshot& snapshot) {
-  if (snapshot.data.size() != kOfferBytes) return std::nullopt;
+  if (snapshot.data.size() < kOfferBytes) return std::nullopt;
+  std::optional<Roster> roster = ParseRoster(std::string_view(snapshot.data).substr(kOfferBytes));
+  if (!roster.has_value()) return std::nullopt;
   const char* const data = snapshot.data.data();
   return BeginOffer{.start = {.index = snapshot.index,
                               .term = snapshot.term,
                               .position = {Get<int64_t>(data)},
                               .time_ms = Get<int64_t>(data + 8)},
-                    .members_index = {Get<int64_t>(data + 16)}};
+                    .members_index = {Get<int64_t>(data + 16)},
+                    .roster = *std::move(roster)};
 }
 
 LogReplacer::LogReplacer(const LogOptions& options, const LogEnv& env, StateMachine& machine,

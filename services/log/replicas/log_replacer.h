@@ -24,6 +24,7 @@ namespace fulmar::log {
 struct BeginOffer {
   LogStart start;
   LogIndex members_index;
+  Roster roster = {};
   // Not sent. The far segments that this replica has taken, and the leader's next one (api/far_segments.h).
   std::vector<SegmentHeader> far = {};
 

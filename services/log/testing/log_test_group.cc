@@ -31,6 +31,7 @@ absl::Status LogGroup::TryStart(uint64_t id, AppliedPoint applied, std::vector<R
   replica->node->clock = clock_of_processes;
   replica->node->machine.records = std::move(records);
   replica->node->machine.copies_stores = copy_stores;
+  replica->node->machine.format_version = format_version;
   if (absl::Status opened = replica->node->Open(applied); !opened.ok()) {
     replica->node.reset();
     return opened;

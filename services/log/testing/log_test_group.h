@@ -58,6 +58,7 @@ class LogGroup {
   LogOptions options;
   common::Clock* clock_of_processes = &clock;
   bool copy_stores = true;  // by replicas that begin to live from now on
+  uint32_t format_version = kFirstFormatVersion;  // likewise
   bool drop_store_chunks = false;
   // What a replica sees of its disk.
   std::function<common::Files&(uint64_t id, sim::SimFiles& disk)> files_of = [](uint64_t, sim::SimFiles& disk) -> common::Files& { return disk; };

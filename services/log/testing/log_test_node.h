@@ -42,6 +42,7 @@ class RecordingMachine : public StateMachine {
   void OnStoreWritten(LogIndex applied) override;
   absl::Status TakesUserRecords() const override { return takes_user_records; }
   bool TakesEntries() const override { return takes_entries; }
+  uint32_t FormatVersion() const override { return format_version; }
 
   std::vector<std::string> Bodies() const;
 
@@ -56,6 +57,7 @@ class RecordingMachine : public StateMachine {
   bool copies_stores = true;  // both ends of it
   int stores_taken = 0;
   bool takes_entries = true;
+  uint32_t format_version = kFirstFormatVersion;
   absl::Status takes_user_records;
 
  private:

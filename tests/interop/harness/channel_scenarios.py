@@ -324,13 +324,13 @@ def a_channel_begins_where_its_subscriber_says(c):
         first.unsubscribe(start)
     topic.send(*(f"{start}:1" for start in starts))
     time.sleep(0.01)
-    numbers = {"offset": 0, "tail": 1, "time": int(time.time() * 1000)}
+    numbers = {"offset": 2, "tail": 1, "time": int(time.time() * 1000)}
     topic.send(*(f"{start}:2" for start in starts))
     second = topic.push()
     for start in starts:
         second.subscribe(start, start=start, number=numbers.get(start, 0))
     topic.send(*(f"{start}:3" for start in starts))
-    begins = {"last": 1, "min": 0, "max": 3, "offset": 0, "tail": 2, "time": 2}
+    begins = {"last": 1, "min": 0, "max": 3, "offset": 2, "tail": 2, "time": 2}
     expect(second, *(f"{start}:{number}" for start in starts for number in range(begins[start], 4)))
 
 

@@ -93,14 +93,18 @@ class ChannelsRun {
     for (uint64_t left = 1 + Below(3); left > 0; --left)
       bodies.push_back(absl::StrCat(name, "-", ++channels_[name].sent));
     Tell("send ", absl::StrJoin(bodies, " "));
-    Expect(world_.Post(bodies).status());
+    const auto sent = world_.Post(bodies);
+    Expect(sent.status());
+    if (sent.ok() && sent->back().offset != channels_[name].sent - 1) Fail("misnumbered: the send of ", bodies.back());
   }
 
   void Subscribe(const std::string& client, const std::string& name, bool rewinds) {
     Tell(client, rewinds ? " rewinds " : " subscribes to ", name);
-    const ChannelStart start{fault_ == Fault::kSkipsAChannel ? ChannelStart::At::kEnd : ChannelStart::At::kFirst};
-    Expect(world_.Add(client, {name}, rewinds ? start : ChannelStart()));
     Channel& channel = channels_[name];
+    ChannelStart start{fault_ == Fault::kSkipsAChannel ? ChannelStart::At::kEnd : ChannelStart::At::kFirst};
+    if (fault_ != Fault::kSkipsAChannel && Below(2) == 0)
+      start = {ChannelStart::At::kOffset, static_cast<int64_t>(Below(std::max(channel.finished, 1)))};
+    Expect(world_.Add(client, {name}, rewinds ? start : ChannelStart()));
     if (world_.group().channels == index::ChannelMode::kExclusive) channel.subscribers.clear();
     channel.subscribers.insert(client);
     if (rewinds) Rewound(name);
@@ -130,6 +134,7 @@ class ChannelsRun {
       if (line.empty() ? number > channel.finished + 1 : number != NumberOf(line.back()) + 1)
         Fail("lost: the one before ", body);
       if (number <= channel.settled) Fail("repeated: ", body);
+      if (message.offset_for_client() != number - 1) Fail("misnumbered: ", body);
       line.push_back(message);
     }
     for (auto& [name, messages] : by_channel) listeners_.push_back({client, name, std::move(messages), era_});

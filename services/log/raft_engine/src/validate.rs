@@ -17,7 +17,7 @@ use crate::mirror::{Kind, Meta, Mirror};
 pub const MAX_MESSAGE_BYTES: usize = 1 << 20;
 pub const MAX_CONF_CHANGE_BYTES: usize = 64 << 10;
 pub const MAX_READ_CONTEXT_BYTES: usize = 64;
-pub const MAX_SNAPSHOT_BYTES: usize = 64;
+pub const MAX_SNAPSHOT_BYTES: usize = 2048;
 /// Indexes and terms above this are nonsense, and below it sums cannot overflow. C++ keeps them in signed numbers.
 pub const MAX_NUMBER: u64 = 1 << 62;
 

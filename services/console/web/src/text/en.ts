@@ -381,7 +381,7 @@ export const en = {
     subscribers: "Subscribers",
     notBackYet: "Not back yet",
     next: "Next message",
-    offset: (offset: Amount) => `Offset ${offset}`,
+    offset: (offset: Amount) => `Queue offset ${offset}`,
   },
   deliveries: {
     notBegun: "Not begun",

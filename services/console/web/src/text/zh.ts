@@ -322,7 +322,7 @@ export const zh: typeof en = {
     subscribers: "订阅者",
     notBackYet: "尚未重连",
     next: "下一条消息",
-    offset: (offset) => `位点 ${offset}`,
+    offset: (offset) => `队列位点 ${offset}`,
   },
   deliveries: {
     notBegun: "尚未开始",

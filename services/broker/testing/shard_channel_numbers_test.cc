@@ -1,0 +1,147 @@
+// Clients' offsets count within each channel.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "services/broker/testing/channel_world.h"
+#include "services/common/sim/test_seed.h"
+
+namespace fulmar::broker {
+namespace {
+
+using testing::ElementsAre;
+using testing::IsEmpty;
+using At = ChannelStart::At;
+
+class ChannelNumbersTest : public testing::Test, public ChannelWorld {
+ protected:
+  ChannelNumbersTest() : ChannelWorld(sim::TestSeed()) { topic().queues = 1; }
+
+  std::vector<int64_t> Told(const Names& bodies) {
+    std::vector<int64_t> offsets;
+    const std::vector<SendOutcome> outcomes = Post(bodies).value();
+    offsets.reserve(outcomes.size());
+    for (const SendOutcome& outcome : outcomes) offsets.push_back(outcome.offset);
+    return offsets;
+  }
+  std::vector<int64_t> Seen() {
+    std::vector<int64_t> offsets;
+    for (const Delivered& message : Get("x", {.invisible_duration = absl::Minutes(1)}))
+      offsets.push_back(message.offset_for_client());
+    return offsets;
+  }
+  Names From(const std::string& channel, int64_t offset) {
+    EXPECT_EQ(Add("x", {channel}, {At::kOffset, offset}), absl::OkStatus());
+    return Read("x");
+  }
+  void KeepMessagesFor20Seconds() {
+    options.retention_time = absl::Seconds(20);
+    options.retention_check_interval = absl::Seconds(5);
+  }
+  void RemoveAllMessages() {
+    FillLog();
+    Pass(absl::Minutes(1));
+    EXPECT_THAT(List({}).channels, IsEmpty());
+  }
+};
+
+TEST_F(ChannelNumbersTest, ProducersSubscribersAndStartsAgree) {
+  Begin();
+
+  EXPECT_THAT(Told({"a-0", "b-0", "b-1", "a-1"}), ElementsAre(0, 0, 1, 1));
+  EXPECT_THAT(Told({"b-2", "a-2"}), ElementsAre(2, 2));
+
+  EXPECT_THAT(From("a", 2), ElementsAre("a-2"));
+  EXPECT_THAT(From("a", 0), ElementsAre("a-0", "a-1", "a-2"));
+  EXPECT_THAT(From("a", 3), IsEmpty());
+  EXPECT_THAT(From("a", INT64_MAX), IsEmpty());
+  ASSERT_EQ(Add("x", {"b"}), absl::OkStatus());
+  EXPECT_THAT(Seen(), ElementsAre(0, 1, 2));
+}
+
+TEST_F(ChannelNumbersTest, AnOlderTopicGoesOnCountingItsQueue) {
+  topic().numbers_channels = false;
+  Begin();
+
+  EXPECT_THAT(Told({"a-0", "b-0", "a-1", "b-1"}), ElementsAre(0, 1, 2, 3));
+
+  EXPECT_THAT(From("a", 2), ElementsAre("a-1"));
+  ASSERT_EQ(Add("x", {"b"}), absl::OkStatus());
+  EXPECT_THAT(Seen(), ElementsAre(1, 3));
+}
+
+TEST_F(ChannelNumbersTest, AGroupWithAllChannelsSeesTheOffsetsOfTheQueue) {
+  group().channels = index::ChannelMode::kAll;
+  Begin();
+  Told({"a-0", "b-0", "c-0"});
+
+  EXPECT_THAT(Seen(), ElementsAre(0, 1, 2));
+}
+
+TEST_F(ChannelNumbersTest, AStartIsFoundInALongChannel) {
+  Begin();
+  for (int sent = 0; sent < 3000;) {
+    Names bodies;
+    for (; bodies.size() < 500; ++sent) bodies.insert(bodies.end(), {absl::StrCat("a-", sent), "b-"});
+    Told(bodies);
+    if (sent % 1000 == 0) List({});
+  }
+
+  for (const int offset : {2999, 2744, 1500, 257, 256, 255}) {
+    const Names read = From("a", offset);
+    ASSERT_EQ(std::ssize(read), 3000 - offset);
+    EXPECT_EQ(read.front(), absl::StrCat("a-", offset));
+  }
+}
+
+TEST_F(ChannelNumbersTest, ARepeatInADedupWindowIsToldItsFirstNumber) {
+  topic().dedup_window = absl::Minutes(1);
+  Begin();
+
+  EXPECT_THAT(Told({"b-0", "a-0", "a-1", "a-1"}), ElementsAre(0, 0, 1, 1));
+  EXPECT_THAT(Told({"a-1", "a-2"}), ElementsAre(1, 2));
+}
+
+TEST_F(ChannelNumbersTest, AChannelGoesOnCountingAfterItsMessagesAndTheIndexAreGone) {
+  KeepMessagesFor20Seconds();
+  Begin();
+  Told({"a-0", "a-1", "a-2"});
+
+  RemoveAllMessages();
+  RemoveAllMessages();
+  Stop();
+  kv = std::make_unique<index::MemKv>();
+  Begin();
+
+  EXPECT_THAT(Told({"a-3", "a-4", "b-0"}), ElementsAre(3, 4, 0));
+  EXPECT_THAT(From("a", 4), ElementsAre("a-4"));
+  EXPECT_THAT(From("a", 1), ElementsAre("a-3", "a-4"));
+}
+
+TEST_F(ChannelNumbersTest, TheCountersOfIdleChannelsNeverFillTheLogAndTheOldestGoFirst) {
+  KeepMessagesFor20Seconds();
+  Begin();
+  for (int sent = 0; sent < 20'000;) {
+    Names bodies;
+    for (; bodies.size() < 500; ++sent) bodies.push_back(absl::StrCat(sent, "-0"));
+    Told(bodies);
+  }
+
+  RemoveAllMessages();
+  Names recent;
+  for (int i = 0; i < 400; ++i) recent.push_back(absl::StrCat("recent", i, "-0"));
+  Told(recent);
+  for (int turn = 0; turn < 3; ++turn) RemoveAllMessages();
+
+  int counters = 0;
+  for (const auto row = kv->Scan("zn", "zo"); row->Valid(); row->Next()) ++counters;
+  EXPECT_GT(counters, 1000);
+  EXPECT_LT(counters, 6000);
+  EXPECT_THAT(Told(recent), testing::Each(1));
+}
+
+}  // namespace
+}  // namespace fulmar::broker

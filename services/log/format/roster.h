@@ -1,0 +1,34 @@
+#ifndef FULMAR_LOG_FORMAT_ROSTER_H_
+#define FULMAR_LOG_FORMAT_ROSTER_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+
+namespace fulmar::log {
+
+// Who the members of a log are, beyond their ids. From format version 4 on, each change of members has the whole of it.
+struct Roster {
+  // Random, and drawn by the first leader that has other replicas. A restore or recovery begins another history.
+  uint64_t history = 0;
+  // The data folder with which each member takes part, by its id. One that is missing has not been heard yet.
+  std::map<uint64_t, uint64_t> folders = {};
+  // No member gets these ids again.
+  std::set<uint64_t> retired = {};
+  friend bool operator==(const Roster&, const Roster&) = default;
+};
+
+inline constexpr size_t kMaxRosterBytes = 1600;  // What is left of a slot of raft.state.
+
+// An empty roster has no bytes.
+std::string EncodeRoster(const Roster& roster);
+// Nothing: these bytes are no roster.
+std::optional<Roster> ParseRoster(std::string_view bytes);
+
+}  // namespace fulmar::log
+
+#endif  // FULMAR_LOG_FORMAT_ROSTER_H_
