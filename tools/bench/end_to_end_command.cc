@@ -162,11 +162,12 @@ absl::Status MeasureLoad(Load& load, const EndToEndOptions& options, const Tls& 
   if (options.slow_groups > 0) slow.emplace(options, tls);
   ServerMeter meter(options.server_pid), own_meter(getpid());
   if (slow) slow->Begin();
+  if (options.warm_up == absl::ZeroDuration()) load.BeginMeasuring();  // or a small backlog could be gone by then
   FULMAR_RETURN_IF_ERROR(load.Begin());
   SleepUntil(Now() + options.warm_up);
   if (absl::Status status = meter.Begin(); !status.ok()) return status;
   FULMAR_RETURN_IF_ERROR(own_meter.Begin());
-  load.BeginMeasuring();
+  if (options.warm_up > absl::ZeroDuration()) load.BeginMeasuring();
   SleepUntil(Now() + options.duration);
   load.EndMeasuring();
   if (absl::Status status = meter.End(); !status.ok()) return status;

@@ -110,7 +110,7 @@ void LibraryLoad::OnReceived(const client::ReceivedMessage& message) {
 
 void LibraryLoad::BeginMeasuring() {
   measuring_ = true;
-  acknowledged_before_ = consumer_->statistics().acknowledged;
+  acknowledged_before_ = consumer_ ? consumer_->statistics().acknowledged : 0;
 }
 
 void LibraryLoad::EndMeasuring() {

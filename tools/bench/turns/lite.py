@@ -12,7 +12,7 @@ BUSY_CHANNELS = 10_000  # With RocketMQ's default limits, a consumer of many bus
 
 
 def java_system(site: Site, name: str, endpoint: str, metered: list[Process]) -> System:
-    command = java(site, install.class_path("lite-client", "LiteTurns"), "1g")
+    command = java(site, install.class_path("lite-client", "LiteTurns", "LiteResume"), "1g")
     client = Client(site, f"{name}-client", *command, "LiteTurns")
 
     def turn(load: Load) -> Figures:
