@@ -33,7 +33,9 @@ bool CarriedChannels::IsNeeded(const ChannelKey& key, ChannelRow& row) {
   if (key.kind == ChannelKey::Kind::kSubscriber) return true;
   absl::StatusOr<ChannelCounter> counter = DecodeChannelCounter(row.value);
   if (!counter.ok()) return false;
-  if ((bytes_of_counters_[counter->copies] -= std::ssize(row.key) + std::ssize(row.value)) < 0) {
+  // The walk meets the older ones first.
+  if (int64_t& too_many = bytes_of_counters_[counter->copies]; too_many > 0) {
+    too_many -= std::ssize(row.key) + std::ssize(row.value);
     FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "idle_channels_forgotten",
                      {{"shard", context_.options.name}, {"why", "their counters would fill an eighth of the log"}});
     return false;
@@ -67,7 +69,11 @@ void CarriedChannels::MeasureSome() {
   // A quiet log closes its segments long before they are full.
   int64_t room =
       std::max<int64_t>(end_.value - context_.log->Stats().begin.value, context_.options.log.segment_bytes) / 8;
-  for (int64_t& bytes : bytes_of_counters_) room -= std::exchange(bytes, room);
+  for (int64_t& bytes : bytes_of_counters_) {
+    const int64_t kept = std::min(bytes, room);
+    room -= kept;
+    bytes -= kept;
+  }
 }
 
 size_t CarriedChannels::CarrySome() {

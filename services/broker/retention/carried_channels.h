@@ -36,7 +36,7 @@ class CarriedChannels {
   ChannelWrites& writes_;
   const LogPosition end_;
   std::string from_;
-  // By the number of their copies: at first the bytes of the counters, and then the room that is left for them.
+  // By the number of their copies: at first the bytes of the counters, and then those for which there is no room.
   std::array<int64_t, UINT8_MAX + 1> bytes_of_counters_{};
   bool is_measured_ = false, is_done_ = false;
 };

@@ -130,9 +130,13 @@ TEST_F(ChannelNumbersTest, TheCountersOfIdleChannelsNeverFillTheLogAndTheOldestG
     Told(bodies);
   }
 
+  Names last, recent;
+  for (int i = 0; i < 400; ++i) {
+    last.push_back(absl::StrCat("last", i, "-0"));
+    recent.push_back(absl::StrCat("recent", i, "-0"));
+  }
+  Told(last);
   RemoveAllMessages();
-  Names recent;
-  for (int i = 0; i < 400; ++i) recent.push_back(absl::StrCat("recent", i, "-0"));
   Told(recent);
   for (int turn = 0; turn < 3; ++turn) RemoveAllMessages();
 
@@ -140,6 +144,7 @@ TEST_F(ChannelNumbersTest, TheCountersOfIdleChannelsNeverFillTheLogAndTheOldestG
   for (const auto row = kv->Scan("zn", "zo"); row->Valid(); row->Next()) ++counters;
   EXPECT_GT(counters, 1000);
   EXPECT_LT(counters, 6000);
+  EXPECT_THAT(Told(last), testing::Each(1));
   EXPECT_THAT(Told(recent), testing::Each(1));
 }
 
