@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "services/broker/api/audits.h"
 #include "services/broker/api/delivered_handle.h"
 #include "services/broker/delivery/auto_renew.h"
 #include "services/broker/base/attempts.h"
@@ -595,7 +594,7 @@ std::vector<Delivered> Delivery::DeliverTaken(WaitingReceive& receive, const Sub
       .now_ms = now_ms, .until_ms = until_ms, .client = receive.client, .serial = 0, .auto_renew = command.auto_renew, .batch = receive.batch};
   delivery.excused = command.reports_failures;
   const bool stopped = subscription.group->definition.suspended || !context_.MayServe();  // since the bodies were asked for
-  OrderKept order(consumers_.Find(receive.taken_from)->ordered());
+  OrderKept order(consumers_.Find(receive.taken_from)->ordered(), command.auto_renew);
   QueueChanges::Batch changed(changes_);
   Trace::Batch traced(context_.trace, TraceKind::kDelivered, command.group, command.client.client_id);
   std::vector<Delivered> out;
@@ -677,7 +676,6 @@ void Delivery::Deliver(TakenMessage& taken, const WaitingReceive& receive, Group
   }
   delivery.alone = receive.command.auto_renew && queue.subscription.suspects.GoesAlone(*queue.progress.Find(taken.offset));
   if (delivery.alone) queue.subscription.suspects.BeginWork(receive.client, {queue.queue.id.queue, taken.offset}, delivery.now_ms);
-  if (audits_are_on && receive.command.auto_renew) FULMAR_CHECK(queue.progress.IsNext(taken.offset), "a push consumer gets a message before an earlier one is done");
   delivery.again = taken.again;
   delivery.serial = context_.NextSerial();
   HandOut(taken, receive, delivery.serial, queue.progress.Deliver(taken.offset, delivery).attempt, out);

@@ -202,6 +202,10 @@ class StreamModel {
 
   void OnSettled(const spb::Settled& settled) {
     Awaited& awaited = awaited_.at(settled.sequence());
+    // The server has heard of the old batch only now, and may have stored and delivered later messages meanwhile.
+    for (const Place& place : awaited.places) {
+      if (!awaited.must_hold) Overtake(place, known_.at(place).body, /*also_done=*/true);
+    }
     if (settled.status().code() != v2pb::OK) {
       const auto was_overtaken = [this](const Place& place) { return ever_overtaken_.contains(place); };
       EXPECT_TRUE(!awaited.must_hold || std::ranges::any_of(awaited.places, was_overtaken))

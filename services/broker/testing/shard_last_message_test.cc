@@ -203,6 +203,30 @@ TEST_F(LastMessageTest, AMessageThatIsOutWhenALateListenerReportsComesAgainWhenI
   EXPECT_EQ(again.front().attempt, 1);
 }
 
+TEST_F(LastMessageTest, AMessageThatIsBeingReadWhenALateListenerReportsWaitsForItsTurn) {
+  const std::string slow = Get("a-1");
+  ASSERT_TRUE(Reset(OffsetPolicy::kBeginning).ok());
+  ASSERT_TRUE(Ack(Get("a-1")));
+  const std::string second = Get("a-2");
+  ASSERT_TRUE(Ack(second));
+  LetProgressBeWritten();
+  Crash();      // Bodies now come from the disk.
+  Ack(second);  // The progress is loaded.
+
+  const ReceiveCommand command{.client = {.client_id = "consumer"},
+                               .topic = "orders",
+                               .group = "g",
+                               .auto_renew = true,
+                               .wait = absl::Seconds(1)};
+  const absl::StatusOr<std::vector<Delivered>> got = world.Ask<std::vector<Delivered>>([&](auto done) {
+    world.shard->Receive(command, done);
+    world.shard->Ack({command.client, "orders", "g", {{slow, ""}}}, [](const auto&) {});
+  });
+
+  ASSERT_EQ(got.value().size(), 1U);
+  EXPECT_EQ(ShardWorld::Body(got->front()), "a-2");
+}
+
 TEST_F(LastMessageTest, ALateListenerBringsNothingBackThatAResetHasSkipped) {
   const std::string slow = Get("a-1");
   ASSERT_TRUE(Reset(OffsetPolicy::kEnd).ok());
