@@ -63,7 +63,7 @@ struct ChannelPosition {
   std::vector<index::InFlight> flights;
 };
 
-// The value of a position's row. Its other fields tell whether it still counts, so that nothing has to delete it.
+// The value of a position's row. Its other fields tell whether it still counts, so only its topic's end deletes it.
 struct StoredPosition {
   ChannelPosition position;
   int64_t queue_end = 0;  // It says nothing about the messages from here on.

@@ -10,8 +10,6 @@
 namespace fulmar::broker {
 namespace {
 
-constexpr size_t kBytesUpToTopic = 6;
-
 std::string KeyOfWrittenKeys(LogPosition record, size_t number) {
   std::string key = "zr";
   index::AppendBigEndian64(key, static_cast<uint64_t>(record.value));
@@ -64,11 +62,11 @@ absl::Status ChannelRows::RaiseCounter(const std::string& key, ChannelCounter co
   return absl::OkStatus();
 }
 
-void ChannelRows::RemoveMessagesOf(uint32_t topic_id, index::KvBatch& batch) {
+void ChannelRows::RemoveTopic(uint32_t topic_id, index::KvBatch& batch) {
   std::erase_if(singles_, [topic_id](const Message& message) { return message.channel.queue.topic_id == topic_id; });
-  pending_.ForgetMessagesOf(topic_id);
-  for (const std::string& key : {KeyOfChannelRun({{topic_id, 0}, 0}, 0), KeyOfChannelCounter({topic_id, 0}, "")}) {
-    const std::string prefix = key.substr(0, kBytesUpToTopic);
+  pending_.ForgetTopic(topic_id);
+  for (std::string prefix : {"zm", "zn", "zp", "zs"}) {
+    index::AppendBigEndian32(prefix, topic_id);
     if (kv_.Scan(prefix, index::PrefixEnd(prefix))->Valid()) batch.DeleteRange(prefix, index::PrefixEnd(prefix));
   }
 }

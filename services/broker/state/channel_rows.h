@@ -40,7 +40,8 @@ class ChannelRows {
   void Add(const Message& message) { pending_.Add(message); }
   // Its name must live until EndEntry(), which comes after all other rows of the entry's messages.
   absl::Status AddSingle(const Message& message);
-  void RemoveMessagesOf(uint32_t topic_id, index::KvBatch& batch);
+  // The readers go too, because a restored offset service may bring the same topic back, with empty queues.
+  void RemoveTopic(uint32_t topic_id, index::KvBatch& batch);
   absl::Status Apply(std::string_view record, LogPosition position);
   void EndEntry(LogPosition end, uint32_t format_version, index::KvBatch& batch);
   int64_t rows_written() const { return rows_written_; }

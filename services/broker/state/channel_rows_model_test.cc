@@ -241,6 +241,27 @@ TEST(ChannelRowsTest, AThousandBusyChannelsNeedLessThanOneWriteForEightMessages)
   EXPECT_LT(shard.kv.of_channels, kMessages / 8);
 }
 
+TEST(ChannelRowsTest, ARemovedTopicLeavesNoPositionsForATopicWithTheSameId) {
+  index::MemKv kv;
+  ChannelRows rows(kv);
+  const auto key_of = [](uint32_t topic, const char* name) {
+    return EncodeChannelKey({ChannelKey::Kind::kPosition, topic, 7, 0, name});
+  };
+  index::KvBatch written, removal;
+  ASSERT_TRUE(rows.Apply(EncodeChannelRows({{key_of(1, "written"), "9"}, {key_of(2, "other"), "9"}}), {64}).ok());
+  rows.WritePending(written);
+  kv.Write(written);
+  ASSERT_TRUE(rows.Apply(EncodeChannelRows({{key_of(1, "pending"), "9"}}), {128}).ok());
+
+  rows.RemoveTopic(1, removal);
+  rows.EndEntry({192}, kFormatWithChannelRuns, removal);
+  kv.Write(removal);
+
+  EXPECT_EQ(rows.ValueOf(key_of(1, "written")).value(), "");
+  EXPECT_EQ(rows.ValueOf(key_of(1, "pending")).value(), "");
+  EXPECT_EQ(rows.ValueOf(key_of(2, "other")).value(), "9");
+}
+
 TEST(GivenNumbersTest, ARefusedNumberIsGivenAgainAndAnAppliedOneComesFromTheIndex) {
   GivenNumbers given;
   const auto stored = [] { return 5; };

@@ -77,15 +77,15 @@ void PendingChannels::Set(std::string_view key, std::string_view value, LogPosit
   known.position = position;
 }
 
-void PendingChannels::ForgetMessagesOf(uint32_t topic_id) {
+void PendingChannels::ForgetTopic(uint32_t topic_id) {
   const auto is_of_topic = [topic_id](const auto& run) { return run.first.queue.topic_id == topic_id; };
-  const auto counts_in_topic = [topic_id](const auto& value) {
-    const std::optional<ChannelKey> key = DecodeChannelKey(value.first);
-    return key && key->kind == ChannelKey::Kind::kCounter && key->topic_id == topic_id;
+  // Every key has two bytes for its kind, and then the topic.
+  const auto names_topic = [topic_id](const auto& value) {
+    return index::ReadBigEndian32(std::string_view(value.first).substr(2)) == topic_id;
   };
   const size_t before = runs_.size() + values_.size();
   absl::erase_if(runs_, is_of_topic);
-  absl::erase_if(values_, counts_in_topic);
+  absl::erase_if(values_, names_topic);
   needs_rows_ |= runs_.size() + values_.size() < before;
 }
 

@@ -42,7 +42,7 @@ class PendingChannels {
   // Its offset is above all that the channel has had.
   void Add(const Message& message);
   void Set(std::string_view key, std::string_view value, LogPosition position);
-  void ForgetMessagesOf(uint32_t topic_id);
+  void ForgetTopic(uint32_t topic_id);
 
   // An entry of the log ends with one of the next two, and with the second if the first is not enough.
   bool is_journal_enough() const;

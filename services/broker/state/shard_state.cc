@@ -458,7 +458,7 @@ void ShardState::RemoveQueues(uint32_t topic_id, LogPosition record, Changes& ch
     std::erase_if(changes.moved, [&it](const auto& moved) { return moved.first == it->second.get(); });
   }
   last_queue_ = nullptr;
-  channels_.RemoveMessagesOf(topic_id, batch_);
+  channels_.RemoveTopic(topic_id, batch_);
   RemoveRowsOfGroups(topic_id, record);
 }
 
