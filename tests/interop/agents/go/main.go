@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -156,12 +157,8 @@ func (a *agent) start(r request) error {
 			options = append(options, rmq.WithTransactionChecker(&rmq.TransactionChecker{
 				Check: func(view *rmq.MessageView) rmq.TransactionResolution { return a.check(r, view) }}))
 		}
-		p, err := rmq.NewProducer(config, options...)
+		p, err := startProducer(config, timeout, options)
 		if err != nil {
-			return err
-		}
-		setTimeout(p, timeout)
-		if err := p.Start(); err != nil {
 			return err
 		}
 		a.remember(r.Client, p, func() { a.producers[r.Client] = p })
@@ -212,6 +209,21 @@ func (a *agent) start(r request) error {
 		return fmt.Errorf("unknown kind %q", r.Kind)
 	}
 	return nil
+}
+
+// A producer with several topics sends its settings once for each, and changes them in place when the first answer
+// arrives. If that happens while it encodes them, Start fails. docs/clients.md tells applications to start another one.
+func startProducer(config *rmq.Config, timeout time.Duration, options []rmq.ProducerOption) (rmq.Producer, error) {
+	for {
+		p, err := rmq.NewProducer(config, options...)
+		if err != nil {
+			return nil, err
+		}
+		setTimeout(p, timeout)
+		if err = p.Start(); err == nil || !strings.Contains(err.Error(), "TelemetryCommand: size mismatch") {
+			return p, err
+		}
+	}
 }
 
 func newPushConsumer(r request, config *rmq.Config, subscriptions map[string]*rmq.FilterExpression, listener rmq.PushConsumerOption) (rmq.PushConsumer, error) {
