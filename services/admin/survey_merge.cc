@@ -13,6 +13,7 @@
 #include "services/admin/cluster_problems.h"
 #include "services/admin/problem_causes.h"
 #include "services/admin/problem_kinds.h"
+#include "services/common/base/history.h"
 
 namespace fulmar::admin {
 namespace {
@@ -199,12 +200,11 @@ class MergedSurvey {
     if (!row.log().empty() && row.role() == "broker") AddShardOf(row);
   }
 
-  // A server that has run alone is a single member. So is what `fulmar recover` and `fulmar restore` leave, with a term
-  // that no elections reach. Of an even number of named replicas, one has been replaced.
+  // A server that has run alone is a single member. So is what `fulmar recover` and `fulmar restore` leave. Of an even
+  // number of named replicas, one has been replaced.
   bool AwaitsReplicas(const ShardReplicas& replicas) {
-    constexpr uint64_t kRestoredTerm = 1'000'000;
     const auto named = static_cast<int>(named_[replicas.shard()].size());
-    const bool may_grow = replicas.replicas_size() < 3 || replicas.term() >= kRestoredTerm;
+    const bool may_grow = replicas.replicas_size() < 3 || IsRestored({.term = {static_cast<int64_t>(replicas.term())}});
     return may_grow && replicas.replicas_size() < (named % 2 == 0 ? named - 1 : named);
   }
 

@@ -12,9 +12,9 @@
 #include "services/backup/piece_reader.h"
 #include "services/backup/server_notes.h"
 #include "services/backup/source_log.h"
+#include "services/common/base/history.h"
 #include "services/common/base/status.h"
 #include "services/log/format/begin_note.h"
-#include "services/log/format/histories.h"
 
 namespace fulmar::backup {
 namespace {
@@ -44,8 +44,8 @@ bool IsOnlyBehind(const SourceLog& source, const LeaderEnd& leader) {
 }
 
 // Whether a restore or a recovery lies between the two.
-bool AreOfTwoHistories(Term one, Term other) {
-  return log::HasJumpedPast(one, other) || log::HasJumpedPast(other, one);
+bool AreOfTwoHistories(const Epoch& one, const Epoch& other) {
+  return WasRestoredSince(one, other) || WasRestoredSince(other, one);
 }
 
 bool IsSamePlace(const PlaceMarks& one, const PlaceMarks& other) {
@@ -185,7 +185,9 @@ class LogRun {
     const auto is_here = [this](const auto& replica) { return IsSamePlace(replica.second, log_.place); };
     if (previous_ != nullptr && std::ranges::any_of(previous_->places, is_here)) return true;
     FULMAR_ASSIGN_OR_RETURN(const HomeNote home, ReadHomeNote(env_.files, log_.dir));
-    const auto is_of_last = [&last](Term term) { return !AreOfTwoHistories(term, last.cursors.back().term); };
+    const auto is_of_last = [&last](Term term) {
+      return !AreOfTwoHistories({.term = term}, {.term = last.cursors.back().term});
+    };
     return IsSamePlace(home.place, log_.place) && std::ranges::any_of(home.recovered_from, is_of_last);
   }
 
@@ -193,7 +195,8 @@ class LogRun {
   // goes on by itself only in the place of its original, and only if it has what the last copy has. Returns whether the
   // operator has given it the target instead.
   absl::StatusOr<bool> TakesOver(SourceLog& source, const Landmarks& last) const {
-    if (last.shard != source.shard() || !AreOfTwoHistories(source.end().term, last.cursors.back().term)) return false;
+    const Epoch copied{previous_ == nullptr ? History() : previous_->history, last.cursors.back().term};
+    if (last.shard != source.shard() || !AreOfTwoHistories(source.epoch(), copied)) return false;
     if (options_.take_over == previous_number_) return true;
     FULMAR_ASSIGN_OR_RETURN(const bool in_place, IsInPlace(last));
     if (in_place) {
@@ -219,7 +222,7 @@ class LogRun {
     if (const std::optional<log::RaftState>& state = source.facts().state) {
       // Until a new history has its first entry, TakesOver() lets a drill pass. That must not make it the owner.
       const bool has_owner = previous_ != nullptr || !log_.plain_copy.empty();
-      if (has_owner && log::HasJumpedPast(state->term, source.end().term)) return places;
+      if (has_owner && IsBeforeRestore(source.end().term, state->epoch())) return places;
       std::erase_if(places, [&](const auto& replica) { return std::ranges::count(state->voters, replica.first) == 0; });
     }
     places[source.replica()] = log_.place;
@@ -289,6 +292,7 @@ class LogRun {
                            ReadLastBackup(env_.files, log_.dir).value_or(absl::UnixEpoch()));
     }
     copy.shard = source.shard();
+    copy.history = source.epoch().history;
     copy.first = source.first();
     copy.places = Places(source);
     if (const auto& state = source.facts().state) copy.members = {state->voters.begin(), state->voters.end()};

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "services/common/base/history.h"
 #include "services/common/base/status.h"
-#include "services/log/format/histories.h"
 
 namespace fulmar::backup {
 namespace {
@@ -42,8 +42,7 @@ absl::StatusOr<std::optional<LogPosition>> FindSharedEnd(SourceLog& source, cons
     return end.term <= own.term && end.time_ms <= own.time_ms ? nothing_shared : std::nullopt;
 
   // The copy may end with entries that were never committed, and that the next leader has replaced.
-  const int64_t terms_later = source.end().term.value - end.term.value;
-  if (terms_later <= 0 || terms_later >= log::kTermsAhead / 2) return std::nullopt;
+  if (source.end().term <= end.term || IsBeforeRestore(end.term, source.epoch())) return std::nullopt;
   const auto oldest = copy.cursors.rbegin() + std::min(kMostLandmarks, std::ssize(copy.cursors));
   for (auto landmark = copy.cursors.rbegin() + 1; landmark != oldest; ++landmark) {
     FULMAR_ASSIGN_OR_RETURN(const log::LogCursor there, source.Seek(landmark->position));

@@ -38,6 +38,26 @@ log::LogCursor CursorFromJson(const nlohmann::json& in) {
           .time_ms = NumberOf(in, "time_ms")};
 }
 
+// The ids are texts, because most readers of JSON would round such numbers.
+nlohmann::json HistoryToJson(const History& history) {
+  const auto text = [](uint64_t id) { return absl::StrCat(absl::Hex(id, absl::kZeroPad16)); };
+  return {{"cluster", text(history.cluster)},
+          {"id", text(history.id)},
+          {"parent", text(history.parent)},
+          {"first_term", history.first_term.value}};
+}
+
+History HistoryFromJson(const nlohmann::json& in) {
+  const auto id_of = [&in](const char* key) {
+    uint64_t id = 0;
+    return absl::SimpleHexAtoi(TextOf(in, key), &id) ? id : 0;
+  };
+  return {.cluster = id_of("cluster"),
+          .id = id_of("id"),
+          .parent = id_of("parent"),
+          .first_term = {std::max<int64_t>(NumberOf(in, "first_term"), 0)}};
+}
+
 nlohmann::json CopyToJson(const LogCopy& copy) {
   nlohmann::json pieces = nlohmann::json::array();
   for (const Piece& piece : copy.pieces) {
@@ -52,6 +72,7 @@ nlohmann::json CopyToJson(const LogCopy& copy) {
                         {"pieces", std::move(pieces)}};
   if (copy.committed) out["committed"] = CursorToJson(*copy.committed);
   if (!copy.drained_shards.empty()) out["drained_shards"] = copy.drained_shards;
+  if (copy.history != History()) out["history"] = HistoryToJson(copy.history);
   if (!copy.members.empty()) out["members"] = copy.members;
   if (!copy.forgotten.empty()) out["forgotten"] = copy.forgotten;
   for (const auto& [replica, marks] : copy.places) out["places"][absl::StrCat(replica)] = marks;
@@ -70,6 +91,7 @@ absl::StatusOr<LogCopy> CopyFromJson(const nlohmann::json& in) {
     if (id.is_number_unsigned()) copy.members.insert(id.get<uint64_t>());
   }
   copy.forgotten = TextsIn(MemberOf(in, "forgotten"));
+  copy.history = HistoryFromJson(MemberOf(in, "history"));
   for (const auto& place : MemberOf(in, "places").items()) {
     if (uint64_t replica = 0; absl::SimpleAtoi(place.key(), &replica)) copy.places[replica] = TextsIn(place.value());
   }

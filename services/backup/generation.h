@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/common/base/history.h"
 #include "services/log/format/frame_scanner.h"
 
 namespace fulmar::backup {
@@ -57,6 +58,7 @@ struct LogCopy {
   // The replicas with a vote, and the registries of machines that were replaced. Earlier versions have not noted them.
   std::set<uint64_t> members = {};
   std::set<std::string> forgotten = {};
+  History history = {};  // of its last entry
 
   uint64_t Bytes() const;
 };

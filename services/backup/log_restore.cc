@@ -28,10 +28,10 @@ class SegmentJoiner {
     return begins_segment ? options.on_segment(open_, end_.position) : absl::OkStatus();
   }
 
-  absl::Status Finish(uint64_t replica, std::optional<absl::Time> now) {
+  absl::Status Finish(uint64_t replica, const History& source, log::NewHistory history) {
     FULMAR_RETURN_IF_ERROR(file_->Sync());
     FULMAR_RETURN_IF_ERROR(files_.SyncDir(log::SegmentsDir(dir_)));
-    return log::FinishRestore(files_, dir_, open_, end_, replica, now);
+    return log::FinishRestore(files_, dir_, open_, end_, replica, source, history);
   }
 
   int64_t segments() const { return segments_; }
@@ -120,7 +120,7 @@ absl::StatusOr<log::CopiedLog> RestoreCopy(Target& target, const LogCopy& copy, 
   SegmentJoiner joiner(files, dir);
   const auto join = [&](const PieceEntries& entries) { return joiner.Add(entries, options); };
   FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored, ReadCopy(target, copy, options, join));
-  FULMAR_RETURN_IF_ERROR(joiner.Finish(replica, options.now));
+  FULMAR_RETURN_IF_ERROR(joiner.Finish(replica, copy.history, options.history));
   restored.segments = joiner.segments();
   return restored;
 }

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "services/common/base/history.h"
 #include "services/common/base/status.h"
-#include "services/log/format/histories.h"
 #include "services/log/format/segment_names.h"
 
 namespace fulmar::backup {
@@ -28,7 +28,7 @@ absl::StatusOr<SourceLog> SourceLog::Open(common::Files& files, const std::strin
 
 // A server begins with an entry of its own term.
 bool SourceLog::IsUnusedSinceRestore() const {
-  return facts_.IsAlone() && log::HasJumpedPast(facts_.state->term, end_.term);
+  return facts_.IsAlone() && IsBeforeRestore(end_.term, facts_.state->epoch());
 }
 
 const log::RecoveredSegment& SourceLog::SegmentAt(LogPosition position) const {

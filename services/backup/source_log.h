@@ -32,6 +32,7 @@ class SourceLog {
   const std::string& lost_beginning() const { return lost_beginning_; }
   const std::string& lost_end() const { return lost_end_; }  // what it lacks after end(); empty: nothing
   const log::LogFacts& facts() const { return facts_; }
+  Epoch epoch() const { return {facts_.HistoryUpTo(end_.term), end_.term}; }  // of its last entry
   bool IsUnusedSinceRestore() const;
   // Whether others may have acknowledged entries without this replica. Without raft.state, they may.
   bool has_other_replicas() const { return !facts_.IsAlone(); }

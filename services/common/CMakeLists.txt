@@ -4,6 +4,7 @@ fulmar_library(fulmar_common HOT EXCEPTIONS
     files/block_buffer.cc
     encoding/crc32c.cc
     base/errors.cc
+    base/history.cc
     threads/event_loop.cc
     files/files.cc
     encoding/gunzip.cc
@@ -40,6 +41,7 @@ fulmar_test(common_test EXCEPTIONS
     base/bytes_test.cc
     encoding/crc32c_test.cc
     base/errors_test.cc
+    base/history_test.cc
     threads/event_loop_test.cc
     net/host_port_test.cc
     monitoring/log_test.cc

@@ -37,10 +37,11 @@ struct ShardLog {
   uint32_t newest_format_version = kNewestFormatVersion;  // that its program knows
   bool is_empty = false;                                  // it has no topic and no group
   LogPosition applied;                                    // how far the log is committed and applied; 0: an earlier version does not say
-  // Earlier versions do not say these three.
+  // Earlier versions do not say these four.
   uint64_t leadership = 0;  // as in a Sighting
   // The same, once the leader has compared its log with the store's progress. Until then, it is where the part begins that nobody has compared.
   LogPosition position;
+  History history;
   Sighting of_store;        // as the log has it
 };
 
@@ -52,6 +53,7 @@ struct StoreMark {
   bool is_reminded = false;         // set by the shard: DefinitionStore::Remind() has told this leadership all that it knows
   std::vector<uint64_t> deletions = {};  // set by the shard: the versions of the unconfirmed deletions that its log has
   Term term = {};                        // of the store; 0: an earlier version does not say
+  History history = {};                  // of the store
 };
 
 class ProgressStore {

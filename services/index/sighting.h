@@ -4,8 +4,10 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/statusor.h"
+#include "services/common/base/history.h"
 #include "services/common/base/ids.h"
 
 namespace fulmar::index {
@@ -21,6 +23,14 @@ struct Sighting {
   Term term = {};
   LogPosition position = {};
   Term noted_in = {};  // The shard's own term, if it is the witness.
+  History history = {};
+  std::vector<uint64_t> replaced = {};  // The last histories that the witness has seen restores replace.
+
+  // Sets the term and the history.
+  void See(const Epoch& now);
+  // Whether a log with this history would go back behind a restore or recovery.
+  bool HasReplaced(const History& other) const;
+  Epoch epoch() const { return {history, term}; }
   friend bool operator==(const Sighting&, const Sighting&) = default;
 };
 

@@ -173,6 +173,7 @@ void LogImpl::Pump() {
       store_intake_.Tend({.leads = role_ == RaftRole::kLeader, .leader = leader_, .committed = committed_, .applied = LastApplied()});
       AdvanceDue();
       ApplyCommitted();
+      LogRoster();
       NoteCommit();
       ForgetOldEntries();
       ServeLaggards();
@@ -542,9 +543,9 @@ void LogImpl::Tick() {
   if (has_peers_ && role_ == RaftRole::kLeader) stalled_.Tick(core_->Peers(), committed_);
   else stalled_.Clear();
   WeighDisks();
+  LogRoster();
   if (has_peers_ && !stopped_) {
     WatchDisk();
-    LogRoster();
     RenewLease();
     FollowBegin();
     store_giver_.ForgetIdle();

@@ -73,6 +73,8 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   bool HoldsLease() const override;
   void Step(ReplicaMessage message) override;
   ReplicaGroup Replicas() const override;
+  const History& history() const override { return state_.roster.history; }
+  void JoinCluster(uint64_t cluster) override;
   void ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocable<void(absl::Status) &&> done) override;
   absl::Status TransferLeader(uint64_t id) override;
   void Stop(absl::AnyInvocable<void() &&> done) override;
@@ -126,7 +128,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void OfferStart();
   void FollowBegin();
   absl::Status LeavesMajority(const std::vector<MemberChange>& changes) const;
-  bool IsFromMember(const ReplicaMessage& message);
+  bool AdmitSender(const ReplicaMessage& message);
   bool KeepsRoster() const { return machine_.FormatVersion() >= kFormatWithIdentities; }
   void LogRoster();
   void SettleChange(LogIndex applied);

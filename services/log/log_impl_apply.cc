@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/common/base/history.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/log/format/apply_work.h"
-#include "services/log/format/histories.h"
 #include "services/log/log_impl.h"
 
 namespace fulmar::log {
@@ -89,6 +89,8 @@ void LogImpl::ApplyEntry(const Entry& entry) {
 
   if (entry.kind == EntryKind::kTermStart && role_ == RaftRole::kLeader && entry.term == state_.term) {
     announced_term_ = entry.term;
+    // A restore does not know the format. In an older one, the other replicas would never learn the history that it has drawn.
+    if (!KeepsRoster() && std::exchange(state_.roster, {}) != Roster()) WriteState();
     machine_.OnLeader(entry.term);
   }
   // A copy of this folder without its last segment must not pass for a whole log. Replicas have their commit note.
@@ -107,7 +109,7 @@ void LogImpl::ApplyEntry(const Entry& entry) {
 
 void LogImpl::ApplyMembers(LogIndex index, Term term, std::string_view change) {
   if (index <= state_.members_index) return;  // raft.state knows already
-  if (HasJumpedPast(state_.term, term)) {  // a recovery has chosen the members since
+  if (IsBeforeRestore(term, state_.epoch())) {  // a recovery has chosen the members since
     state_.members_index = index;
     return WriteState();
   }

@@ -15,7 +15,6 @@
 #include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
 #include "services/log/format/coding.h"
-#include "services/log/format/histories.h"
 #include "services/log/log_impl.h"
 #include "services/log/replicas/contradictions.h"
 #include "services/log/replicas/raft_fields.h"
@@ -122,21 +121,27 @@ bool LogImpl::DeniesAcknowledged(const ReplicaMessage& message) const {
   return std::any_of(peers.begin(), peers.end(), [&](const RaftPeer& peer) { return peer.id == rejection->from && rejection->last < peer.matched; });
 }
 
-bool LogImpl::IsFromMember(const ReplicaMessage& message) {
+bool LogImpl::AdmitSender(const ReplicaMessage& message) {
   using Verdict = RosterKeeper::Verdict;
   // It waits until the leader has taken it in anew.
-  if (last_index_.value == 0 && roster_.IsMeantForOtherFolder(message.standing)) return false;
-  // Raft only tells such a replica of this history's term, which stops it.
-  if (HasJumpedPast(state_.term, {eraftpb::NumberField(message.raft, eraftpb::Message::kTerm)}) && !roster_.IsOfHistory(message.standing)) return true;
+  if (last_index_.value == 0) return !roster_.IsMeantForOtherFolder(message.standing);
   const auto sender = static_cast<uint64_t>(eraftpb::NumberField(message.raft, eraftpb::Message::kFrom));
-  const Verdict verdict = roster_.Judge(sender, message.standing);
+  const Term term = {eraftpb::NumberField(message.raft, eraftpb::Message::kTerm)};
+  const Verdict verdict = roster_.Judge(sender, term, message.standing);
+  if (verdict == Verdict::kEarlierHistory) return true;
   if (verdict == Verdict::kMember) {
     if (role_ == RaftRole::kLeader) roster_.Hear(sender, message.standing);
+  } else if (verdict == Verdict::kLaterHistory) {
+    // Raft would take over the sender's term, and the next election could then undo what either history has committed.
+    Fault(absl::DataLossError(absl::StrCat("replica ", sender, " goes on from a restore or recovery (term ", term.value, "), and this one has another history (term ", state_.term.value,
+                                           "). Each may have messages that the other lacks. Stop the replicas of the history that you give up, move their data folders away, ",
+                                           "and start all stopped or failed replicas again")));
+    SchedulePump();
   } else if (verdict == Verdict::kReplaced) {
     Fault(absl::DataLossError(absl::StrCat("replica ", options_.node_id, " of '", options_.shard_name, "' was started empty and filled again, while this folder was away. ",
                                            "Switch this server off, or move its data folder away and give it an id that none has had")));
     SchedulePump();
-  } else if (verdict == Verdict::kOtherHistory) {
+  } else if (verdict == Verdict::kOtherLog) {
     FULMAR_LOG_EVERY(absl::Seconds(10), kError, "message_of_another_log", {{"shard", options_.shard_name}, {"replica", sender}, {"effect", "it is refused"}});
   } else {
     FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "replica_has_another_folder",
@@ -149,11 +154,7 @@ void LogImpl::Step(ReplicaMessage message) {
   // A leader that stops still has to hear who has what.
   if (!started_ || stopped_ || !fault_.ok() || (stopping_ && role_ != RaftRole::kLeader)) return;
   if (message.store_chunk.copy != 0) return OnStoreChunk(std::move(message.store_chunk), std::max(message.store_format, 1u));
-  if (const absl::Status same = CheckSenderHasNotJumped(message.raft, state_.term); !same.ok() && last_index_.value > 0) {
-    Fault(same);
-    return SchedulePump();
-  }
-  if (!IsFromMember(message)) return;
+  if (!AdmitSender(message)) return;
   if (const absl::Status agrees = CheckAgreesWithCommitted(message, state_.term, tail_, next_apply_); !agrees.ok()) {
     Fault(agrees);
     return SchedulePump();
@@ -502,9 +503,22 @@ void LogImpl::ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocabl
   SchedulePump();
 }
 
+void LogImpl::JoinCluster(uint64_t cluster) {
+  if (!Announced() || cluster == 0 || cluster == history().cluster) return;
+  roster_.JoinCluster(cluster);
+  SchedulePump();
+}
+
 // With a change of members that leaves them as they are. If it is refused, the next tick tries again.
 void LogImpl::LogRoster() {
-  if (!Announced() || !roster_.HasNews() || !KeepsRoster() || change_.has_value() || space_.exhausted()) return;
+  if (!Announced() || !roster_.HasNews() || !KeepsRoster() || stopping_ || change_.has_value() || space_.exhausted()) return;
+  if (!has_peers_) {  // The change that adds another replica will tell it.
+    const absl::StatusOr<Roster> roster = roster_.After({}, env_.random.Next());
+    if (!roster.ok()) return;
+    state_.roster = *roster;
+    WriteState();
+    return SchedulePump();
+  }
   ChangeMembers({{.kind = MemberChange::Kind::kAddVoter, .id = options_.node_id}}, [](const absl::Status&) {});
   if (change_.has_value()) change_->is_of_roster = true;
 }

@@ -133,6 +133,37 @@ TEST(RosterTest, AReplicaOfAnotherLogWithMoreChangesAndHigherTermsHarmsNobody) {
   ours.Kill(1);
 }
 
+TEST(RosterTest, ARecoveryBeginsAHistoryThatTheNewReplicasLearnAndThatStopsItsParent) {
+  RosterWorld world(sim::TestSeed(), kFormatWithIdentities);
+  world.Node(2).shard().Post([&] { world.Node(2).log().JoinCluster(77); });
+  world.Pass();
+  const History parent = world.Node(1).log().history();
+  for (const uint64_t id : {1, 2, 3}) world.Kill(id);
+
+  ASSERT_TRUE(GoOnAlone(world.replicas[1]->files, world.options.dir, {.id = 5}).ok());
+  world.Start(1);
+  world.Start(4);
+  ASSERT_EQ(world.Change({{ChangeKind::kAddLearner, 4}}), absl::OkStatus());
+  world.Start(2);
+  world.Pass();
+
+  const History child = world.Node(4).log().history();
+  EXPECT_EQ(child, (History{.cluster = 77, .id = 5, .parent = parent.id, .first_term = child.first_term}));
+  EXPECT_THAT(world.Node(1).machine.faults, IsEmpty());
+  EXPECT_THAT(world.Node(2).machine.faults, Not(IsEmpty()));
+}
+
+TEST(RosterTest, ARestoredLogOfAnOlderFormatKeepsNoHistory) {
+  RosterWorld world(sim::TestSeed(), kFormatWithLastingFilters);
+  for (const uint64_t id : {1, 2, 3}) world.Kill(id);
+
+  ASSERT_TRUE(GoOnAlone(world.replicas[1]->files, world.options.dir, {.id = 5}).ok());
+  world.Start(1);
+  world.Pass();
+
+  EXPECT_EQ(ReadRaftState(world.replicas[1]->files, world.options.dir).value().roster, Roster());
+}
+
 TEST(RosterTest, ARetiredIdStaysRetiredThroughNewLeadersAndARecovery) {
   RosterWorld world(sim::TestSeed(), kFormatWithIdentities);
   world.Start(4);
@@ -154,8 +185,9 @@ TEST(RosterTest, ARetiredIdStaysRetiredThroughNewLeadersAndARecovery) {
 }
 
 TEST(RosterTest, ItsBytesAreBoundedAndStable) {
-  const Roster roster{.history = 5, .folders = {{1, 7}}, .retired = {2}};
-  const std::string bytes = "\x08\x05\x12\x04\x08\x01\x10\x07\x18\x02";
+  const Roster roster{
+      .history = {.cluster = 3, .id = 5, .parent = 4, .first_term = {6}}, .folders = {{1, 7}}, .retired = {2}};
+  const std::string bytes = "\x0a\x08\x08\x05\x10\x03\x18\x04\x20\x06\x12\x04\x08\x01\x10\x07\x18\x02";
   RaftState state{.shard_name = "a", .node_id = 1, .voters = {1}, .folder = 7, .roster = roster};
 
   EXPECT_EQ(EncodeRoster(roster), bytes);

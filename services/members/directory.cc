@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/common/base/status.h"
 #include "services/common/net/host_port.h"
 
 namespace fulmar::members {
@@ -81,6 +82,28 @@ std::string TextOfForgotten(const std::set<std::string>& forgotten) {
 
 Directory::Directory(Options options, const std::string& stored) : options_(std::move(options)) {
   Load(Parsed(stored));
+  log_.history = options_.history;
+  TakeClusterOfLog();
+}
+
+void Directory::Enter(Stage stage, uint64_t number) {
+  FULMAR_CHECK(stage != Stage::kUnknown && number != 0, "a process never forgets its cluster");
+  FULMAR_CHECK((stage == Stage::kFollowed) == (role() != v1::ROLE_OFFSET), "only the offset service names it");
+  FULMAR_CHECK(stage != Stage::kProposed || cluster() == 0, "nothing is proposed once it is known");
+  FULMAR_CHECK(stage_ != Stage::kLogged || log_.history.cluster == 0 || number == log_.history.cluster,
+               "no card overrules the log");
+  stage_ = stage;
+  number_ = number;
+}
+
+// A log loses its cluster only if it is set aside as damaged.
+void Directory::TakeClusterOfLog() {
+  if (role() == v1::ROLE_OFFSET && log_.history.cluster != 0) return Enter(Stage::kLogged, log_.history.cluster);
+  if (stage_ == Stage::kLogged) Enter(Stage::kAgreed, number_);
+}
+
+uint64_t Directory::ClusterToLog() const {
+  return role() == v1::ROLE_OFFSET && stage_ != Stage::kLogged && log_.leader == options_.self.replica() ? number_ : 0;
 }
 
 // Whoever changes a list wants to begin there. A copy of the folder must not lead back to its original.
@@ -90,8 +113,10 @@ void Directory::Load(const v1::Stored& stored) {
   const bool has_same_offset = SetOf(stored.offset().configured()) == SetOf(options_.offset_endpoints);
   if (has_same_offset || !stored.has_own()) forgotten_registries_ = SetOf(stored.forgotten_registries());
   if (!has_same_offset) return;
-  cluster_ = stored.cluster();
-  proposed_cluster_ = stored.proposed_cluster();
+  const bool is_offset = role() == v1::ROLE_OFFSET;
+  if (is_offset && stored.proposed_cluster() != 0) Enter(Stage::kProposed, stored.proposed_cluster());
+  if (stored.cluster() != 0) Enter(is_offset ? Stage::kAgreed : Stage::kFollowed, stored.cluster());
+  offset_history_ = stored.offset_history();
   offset_ = {0, {}, AddressesIn(stored.offset())};
   std::set<uint64_t> members;
   for (const auto& [id, address] : offset_.all()) members.insert(id);
@@ -101,8 +126,9 @@ void Directory::Load(const v1::Stored& stored) {
 
 std::string Directory::Text() const {
   v1::Stored stored;
-  stored.set_cluster(cluster_);
-  stored.set_proposed_cluster(proposed_cluster_);
+  stored.set_cluster(cluster());
+  stored.set_proposed_cluster(proposed());
+  stored.set_offset_history(offset_history_);
   StoreLog(ListOf(options_.replicas), own_.all(), *stored.mutable_own());
   if (role() == v1::ROLE_BROKER) {
     StoreLog(SetOf(options_.offset_endpoints), AddressesOfMembers(offset_), *stored.mutable_offset());
@@ -136,17 +162,27 @@ bool Directory::HasAnswered(const std::string& address) const {
   return answer != answers_.end() && answer->second.silence.empty();
 }
 
-// The identity of a shard's log says more than that of the cluster, which changes when the offset service is restored.
+bool Directory::HasOtherHistory(const v1::Card& card) const {
+  const uint64_t history = role() == v1::ROLE_OFFSET ? log_.history.id : offset_history_;
+  return card.role() == v1::ROLE_OFFSET && history != 0 && card.history() != 0 && card.history() != history;
+}
+
+bool Directory::IsOffsetReplica(const v1::Card& card) const {
+  return card.role() == v1::ROLE_OFFSET && IsOfCluster(card) && !HasOtherHistory(card);
+}
+
+// What the two logs say counts before the cluster, which a process may not know yet.
 bool Directory::IsOwnReplica(const v1::Card& card) const {
   if (card.replica() == 0 || card.role() != role() || card.log() != options_.self.log()) return false;
   if (log_.identity != 0 && card.log_identity() != 0) return card.log_identity() == log_.identity;
-  return cluster_ == 0 || card.cluster() == cluster_;
+  if (log_.history.id != 0 && card.history() != 0) return card.history() == log_.history.id;
+  return cluster() == 0 || card.cluster() == cluster();
 }
 
 bool Directory::IsStranger(const v1::Card& card) const {
   if (IsOwnReplica(card)) return false;
   const bool has_other_log = card.log() == options_.self.log() && card.log_identity() != 0 && log_.identity != 0;
-  return has_other_log || (cluster_ != 0 && card.cluster() != 0 && card.cluster() != cluster_);
+  return has_other_log || HasOtherHistory(card) || (cluster() != 0 && card.cluster() != 0 && !IsOfCluster(card));
 }
 
 // In the first seconds of a cluster, some of its processes do not know its identity yet.
@@ -154,14 +190,15 @@ bool Directory::MayBeOwnReplica(const v1::Card& card) const {
   return card.replica() != 0 && card.role() == role() && card.log() == options_.self.log() && !IsStranger(card);
 }
 
-uint64_t Directory::CommonestCluster(const std::set<std::string>& addresses) const {
-  std::map<uint64_t, int> votes;
+const v1::Card* Directory::CommonestService(const std::set<std::string>& addresses) const {
+  std::map<std::pair<uint64_t, uint64_t>, std::vector<const v1::Card*>> cards;
   for (const std::string& address : addresses) {
     const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
-    if (card != nullptr && card->role() == v1::ROLE_OFFSET && card->cluster() != 0) ++votes[card->cluster()];
+    if (card != nullptr && card->role() == v1::ROLE_OFFSET && card->cluster() != 0)
+      cards[{card->cluster(), card->history()}].push_back(card);
   }
-  const auto most = std::ranges::max_element(votes, {}, [](const auto& one) { return one.second; });
-  return most == votes.end() ? 0 : most->first;
+  const auto most = std::ranges::max_element(cards, {}, [](const auto& one) { return one.second.size(); });
+  return most == cards.end() ? nullptr : most->second.front();
 }
 
 std::set<std::string> Directory::PlacesOfOwnId() const {
@@ -199,14 +236,15 @@ void Directory::Know(OwnLog log) {
   log_ = std::move(log);
   knows_log_ = true;
   own_.SetMembers(log_.members);
+  TakeClusterOfLog();
 }
 
 v1::Card Directory::card() const {
   v1::Card card = options_.self;
-  card.set_cluster(cluster_);
-  card.set_proposed_cluster(proposed_cluster_);
+  card.set_cluster(cluster());
+  card.set_proposed_cluster(proposed());
   card.set_log_identity(log_.identity);
-  card.set_history(log_.history);
+  card.set_history(log_.history.id);
   card.set_term(log_.term);
   card.set_leads(log_.leader != 0 && log_.leader == card.replica());
   for (const uint64_t id : log_.members) {
@@ -280,52 +318,64 @@ void Directory::Take(Answers answers, uint64_t random) {
   useless_ = std::move(useless);
 }
 
-// The leader proposes an identity, which counts once a majority has stored it. So a leader that dies at that moment
-// does not come back as a stranger.
+// The leader proposes a number, which counts once its log has it. In older formats, it counts once a majority has
+// stored the proposal. So a leader that dies at that moment does not come back as a stranger.
 void Directory::AgreeOnCluster(uint64_t random) {
+  if (stage_ == Stage::kLogged) return;
   std::set<std::string> others;
   std::vector<uint64_t> proposals;  // of the other voters
   for (const auto& [id, address] : own_.all()) {
     const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
-    if (card == nullptr || card->role() != v1::ROLE_OFFSET || card->replica() != id) continue;
-    if (card->history() != 0 && log_.history != 0 && card->history() != log_.history) continue;
+    if (card == nullptr || card->role() != v1::ROLE_OFFSET || card->replica() != id || HasOtherHistory(*card)) continue;
     // A server that has run alone has a log of its own, whatever its list names.
     if (knows_log_ && (log_.members.empty() || log_.members.contains(id))) others.insert(address);
     if (log_.voters.contains(id)) proposals.push_back(card->proposed_cluster());
     const bool is_followed = id == log_.leader && card->leads() && card->term() == log_.term;
-    if (is_followed && card->cluster() != 0) cluster_ = card->cluster();
+    if (is_followed && card->cluster() != 0) Enter(Stage::kAgreed, card->cluster());
   }
-  if (cluster_ == 0) cluster_ = CommonestCluster(others);
-  if (cluster_ == 0 && log_.voters.contains(options_.self.replica())) {
-    const auto is_majority = [this](size_t other_voters) { return 2 * (other_voters + 1) > log_.voters.size(); };
-    for (const uint64_t proposal : proposals) {
-      if (proposal != 0 && (proposed_cluster_ == 0 || proposal < proposed_cluster_)) proposed_cluster_ = proposal;
-    }
-    if (proposed_cluster_ == 0 && log_.leader == options_.self.replica() && is_majority(proposals.size()))
-      proposed_cluster_ = random | 1;
-    if (is_majority(static_cast<size_t>(std::ranges::count(proposals, proposed_cluster_))))
-      cluster_ = proposed_cluster_;
+  // An empty replica is bound to nothing, and the first one to answer may have been a stranger.
+  if (cluster() != 0 && !log_.members.empty()) return;
+  if (const v1::Card* const known = CommonestService(others)) return Enter(Stage::kAgreed, known->cluster());
+  if (!log_.voters.contains(options_.self.replica())) return;
+  const auto is_majority = [this](size_t other_voters) { return 2 * (other_voters + 1) > log_.voters.size(); };
+  for (const uint64_t proposal : proposals) {
+    if (proposal != 0 && (stage_ == Stage::kUnknown || proposal < number_)) Enter(Stage::kProposed, proposal);
   }
-  if (cluster_ != 0) proposed_cluster_ = 0;
+  if (stage_ == Stage::kUnknown && log_.leader == options_.self.replica() && is_majority(proposals.size()))
+    Enter(Stage::kProposed, random | 1);
+  if (stage_ == Stage::kProposed && log_.history.id == 0 &&
+      is_majority(static_cast<size_t>(std::ranges::count(proposals, number_))))
+    Enter(Stage::kAgreed, number_);
+}
+
+// A service that was restored has another history, and one that was emptied has another cluster. Either is believed
+// only where the former one was, and only while that one is silent.
+void Directory::FindOtherService(const Answers& answers) {
+  std::set<std::string> places;
+  for (const auto& [id, address] : AddressesOfMembers(offset_)) places.insert(address);
+  if (places.empty()) places = SetOf(options_.offset_endpoints);
+  bool may_be_there = false;  // An empty replica knows the cluster before it has a history.
+  for (const auto& [address, answer] : answers) {
+    if (!answer.card || !IsOffsetReplica(*answer.card)) continue;
+    if (offset_history_ == 0 || answer.card->history() != 0) return;
+    may_be_there = true;
+    places.erase(address);
+  }
+  // The services of one process belong to one cluster.
+  const v1::Card* const own = OwnOffsetCard();
+  const v1::Card* const found = own != nullptr && !own->members().empty() ? own : CommonestService(places);
+  if (found == nullptr || found->cluster() == 0 || IsOffsetReplica(*found)) return;
+  if (may_be_there && !IsOfCluster(*found)) return;
+  Enter(Stage::kFollowed, found->cluster());
+  offset_history_ = found->history();
+  offset_ = {};
 }
 
 void Directory::FollowOffsetService() {
   const auto is_replica = [this](const v1::Card& card) { return IsOffsetReplica(card); };
   const auto has_replica = [&](const auto& one) { return one.second.card && is_replica(*one.second.card); };
   const Answers answers = AnswersOf(v1::ROLE_OFFSET);
-  if (std::ranges::none_of(answers, has_replica)) {
-    // A service that was restored or emptied has a new identity. It is believed only where the former one was.
-    std::set<std::string> places;
-    for (const auto& [id, address] : AddressesOfMembers(offset_)) places.insert(address);
-    if (places.empty()) places = SetOf(options_.offset_endpoints);
-    // The services of one process belong to one cluster.
-    const v1::Card* const own = OwnOffsetCard();
-    const uint64_t found = own != nullptr && !own->members().empty() ? own->cluster() : CommonestCluster(places);
-    if (found != 0) {
-      cluster_ = found;
-      offset_ = {};
-    }
-  }
+  FindOtherService(answers);
   const v1::Card* best = nullptr;
   for (const auto& one : answers) {
     // A follower may be a replica that has not heard of its own removal.
@@ -336,6 +386,7 @@ void Directory::FollowOffsetService() {
     std::set<uint64_t> members;
     for (const v1::Member& member : best->members()) members.insert(member.id());
     offset_.SetMembers(std::move(members));
+    if (offset_history_ == 0) offset_history_ = best->history();
   }
   offset_.Take(answers, is_replica);
 }
@@ -441,7 +492,11 @@ std::string Directory::AnsweringRegistry() const {
 std::string Directory::ProblemWith(const std::string& address) const {
   const auto useless = useless_.find(address);
   if (useless == useless_.end() || useless->second < kRoundsOfPatience) return "";
-  return HasAnswered(address) ? "the process there belongs to another cluster" : answers_.at(address).silence;
+  if (!HasAnswered(address)) return answers_.at(address).silence;
+  const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
+  return card != nullptr && IsOfCluster(*card) && HasOtherHistory(*card)
+             ? "the process there has another history: it or the others were restored or recovered"
+             : "the process there belongs to another cluster";
 }
 
 }  // namespace fulmar::members

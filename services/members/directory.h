@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "fulmar/members/v1/members.pb.h"
+#include "services/common/base/history.h"
 #include "services/members/log_addresses.h"
 
 namespace fulmar::members {
@@ -31,6 +32,7 @@ class Directory {
     // The lists of the configuration that this role has.
     Addresses replicas = {};
     std::vector<std::string> offset_endpoints = {}, registries = {};
+    History history = {};  // as the folder of the own log has it at the start
   };
   // `stored` counts as empty if it cannot be read.
   Directory(Options options, const std::string& stored);
@@ -39,7 +41,8 @@ class Directory {
   // What Raft says about the log of this process.
   struct OwnLog {
     uint64_t identity = 0;  // of a shard's log
-    uint64_t term = 0, leader = 0, history = 0;
+    uint64_t term = 0, leader = 0;
+    History history = {};
     std::set<uint64_t> members = {}, voters = {};  // empty while it has no entry
   };
   void Know(OwnLog log);
@@ -55,7 +58,9 @@ class Directory {
   void ForgetRegistry(const std::string& address);
 
   // 0: it is not known yet.
-  uint64_t cluster() const { return cluster_; }
+  uint64_t cluster() const { return stage_ == Stage::kProposed ? 0 : number_; }
+  // What the leader of the offset service is to store as its log's cluster now; 0: nothing.
+  uint64_t ClusterToLog() const;
   // Of the own log. It has this process only if the configuration or a registry has named it.
   const Addresses& replicas() const { return own_.all(); }
   // The same without this process, and without addresses at which a stranger answers.
@@ -80,6 +85,15 @@ class Directory {
   std::string ProblemWith(const std::string& address) const;
 
  private:
+  // How sure this process is of its cluster's number. A majority agrees on it only in logs of older formats.
+  //
+  //   offset service   kUnknown ─► kProposed ─► kAgreed ◄─► kLogged      (each may skip stages)
+  //   the others       kUnknown ─► kFollowed
+  enum class Stage : uint8_t { kUnknown, kProposed, kAgreed, kLogged, kFollowed };
+  void Enter(Stage stage, uint64_t number);
+  uint64_t proposed() const { return stage_ == Stage::kProposed ? number_ : 0; }
+  void TakeClusterOfLog();
+
   v1::Role role() const { return options_.self.role(); }
   void Load(const v1::Stored& stored);
   // Of a process with several services, it is that of `wanted`. Null: it did not answer in the last round, or has no
@@ -87,18 +101,21 @@ class Directory {
   const v1::Card* CardAt(const std::string& address, v1::Role wanted) const;
   // Those of the last round, with the cards that CardAt() gives.
   Answers AnswersOf(v1::Role wanted) const;
-  bool IsOfCluster(const v1::Card& card) const { return cluster_ != 0 && card.cluster() == cluster_; }
-  bool IsOffsetReplica(const v1::Card& card) const { return card.role() == v1::ROLE_OFFSET && IsOfCluster(card); }
+  bool IsOfCluster(const v1::Card& card) const { return cluster() != 0 && card.cluster() == cluster(); }
+  bool IsOffsetReplica(const v1::Card& card) const;
+  // Whether it is a replica of the offset service, but not of the history that this process has or follows.
+  bool HasOtherHistory(const v1::Card& card) const;
   bool IsStranger(const v1::Card& card) const;
   bool MayBeOwnReplica(const v1::Card& card) const;
-  // The identity that most replicas of the offset service at these addresses have; 0: none has one.
-  uint64_t CommonestCluster(const std::set<std::string>& addresses) const;
+  // A card of the service that most of the offset replicas at these addresses belong to. Null: none knows its cluster.
+  const v1::Card* CommonestService(const std::set<std::string>& addresses) const;
   // Where the other replicas believe the member with this process's id to be.
   std::set<std::string> PlacesOfOwnId() const;
   // The card of the offset service that runs in this very process. Null: there is none, or it has not answered.
   const v1::Card* OwnOffsetCard() const;
   std::set<std::string> FirstOffsetEndpoints() const;
   void AgreeOnCluster(uint64_t random);
+  void FindOtherService(const Answers& answers);
   void FollowOffsetService();
   void TakeRegistries();
   void TakeForgotten(const v1::Card& card);
@@ -106,7 +123,9 @@ class Directory {
   const Options options_;
   OwnLog log_;
   bool knows_log_ = false;
-  uint64_t cluster_ = 0, proposed_cluster_ = 0;
+  Stage stage_ = Stage::kUnknown;
+  uint64_t number_ = 0;
+  uint64_t offset_history_ = 0;  // of the service that a broker or a registry follows; 0: it has named none
   LogAddresses own_, offset_;
   std::map<std::string, int> named_registries_;  // for how many more rounds each counts as running
   std::set<std::string> learnt_registries_;      // named ones that have answered

@@ -35,6 +35,14 @@ class DirectoryTest : public testing::Test {
     options.self.set_replica(id);
     return Start(address, v1::ROLE_OFFSET, options, stored);
   }
+  // Its folder has this history, and its log is not open yet.
+  Directory& StartWithHistory(const std::string& address, uint64_t id, History history) {
+    Directory::Options options{.self = {}, .replicas = founders_, .history = history};
+    options.replicas[id] = address;
+    options.self.set_log(kOffsetLog);
+    options.self.set_replica(id);
+    return Start(address, v1::ROLE_OFFSET, options, "");
+  }
   Directory& StartBroker(std::vector<std::string> offset_endpoints, const std::string& stored = "") {
     Directory::Options options{.self = {}, .offset_endpoints = std::move(offset_endpoints), .registries = {"r:1"}};
     options.self.set_log("shard-0");
@@ -51,11 +59,11 @@ class DirectoryTest : public testing::Test {
     stranger.Take({}, 4711);
   }
 
-  void Elect(uint64_t leader, const std::set<uint64_t>& members) {
+  void Elect(uint64_t leader, const std::set<uint64_t>& members, History history = {}) {
     ++term_;
     for (auto& [address, one] : running_) {
       if (one.card().role() == v1::ROLE_OFFSET && members.contains(one.card().replica()))
-        one.Know({.term = term_, .leader = leader, .members = members, .voters = members});
+        one.Know({.term = term_, .leader = leader, .history = history, .members = members, .voters = members});
     }
   }
   void RoundOf(Directory& one) {
@@ -108,6 +116,59 @@ TEST_F(DirectoryTest, LeaderThatDiesWhileItProposesAnIdentityComesBackAsAMember)
 
   EXPECT_NE(At("o:1").cluster(), 0);
   EXPECT_EQ(At("o:1").cluster(), At("o:2").cluster());
+}
+
+TEST_F(DirectoryTest, ALogWithAHistoryDecidesOnTheCluster) {
+  Elect(1, {1, 2, 3}, {.id = 10});
+  Settle();
+  const uint64_t proposed = At("o:1").ClusterToLog();
+  ASSERT_NE(proposed, 0);
+  for (const auto& [address, one] : running_) EXPECT_EQ(one.cluster(), 0) << address;
+  EXPECT_EQ(At("o:2").ClusterToLog(), 0);
+
+  Elect(1, {1, 2, 3}, {.cluster = proposed, .id = 10});
+
+  for (const auto& [address, one] : running_) EXPECT_EQ(one.cluster(), proposed) << address;
+  EXPECT_EQ(At("o:1").ClusterToLog(), 0);
+}
+
+TEST_F(DirectoryTest, FinalisingKeepsTheClusterThatWasAgreed) {
+  Settle();
+  const uint64_t agreed = At("o:1").cluster();
+
+  Elect(2, {1, 2, 3}, {.id = 10});
+
+  EXPECT_EQ(At("o:2").ClusterToLog(), agreed);
+}
+
+TEST_F(DirectoryTest, AStrangerGetsNoMembersAddressBeforeEitherSideKnowsItsCluster) {
+  Elect(1, {1, 2, 3}, {.id = 10});
+  running_.erase("o:3");
+  Directory& stranger = StartWithHistory("x:3", 3, {.id = 20});
+
+  Settle();
+
+  EXPECT_THAT(At("o:1").replicas(), testing::Contains(Pair(3, "o:3")));
+  EXPECT_THAT(stranger.OtherReplicas(), IsEmpty());
+}
+
+TEST_F(DirectoryTest, ABrokerFollowsARestoredServiceButNoCopyBesideTheOriginal) {
+  Elect(1, {1, 2, 3}, {.cluster = 7, .id = 10});
+  Directory& broker = StartBroker({"drill:1", "o:1"});
+  Settle();
+  const History child = {.cluster = 7, .id = 11, .parent = 10};
+  StartWithHistory("drill:1", 1, child).Know({.term = 99, .leader = 1, .history = child, .members = {1}});
+  Settle();
+  EXPECT_THAT(broker.OffsetEndpoints(), ElementsAre("o:1", "o:2", "o:3"));
+  EXPECT_THAT(broker.ProblemWith("drill:1"), testing::HasSubstr("another history"));
+
+  running_.erase("drill:1");
+  StartWithHistory("o:1", 1, child).Know({.term = 99, .leader = 1, .history = child, .members = {1}});
+  for (const uint64_t id : {2, 3}) StartOffset(founders_.at(id), id, founders_).Know({});
+  Settle();
+
+  EXPECT_THAT(broker.OffsetEndpoints(), ElementsAre("o:1"));
+  EXPECT_EQ(broker.cluster(), 7);
 }
 
 TEST_F(DirectoryTest, EverybodyFollowsAReplacementAndRemembersIt) {

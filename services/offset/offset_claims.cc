@@ -28,9 +28,6 @@ namespace {
 // Who has said nothing for so long is gone. Brokers speak every two seconds.
 constexpr absl::Duration kSilence = absl::Seconds(30);
 constexpr absl::Duration kMissedCalls = absl::Seconds(5);
-// Between two claims. An election adds one to the term, and a restored backup a million, so a larger step is a mistake,
-// and would shut the shard out.
-constexpr int64_t kLargestStep = 1'000'000'000;
 
 std::string Where(const std::string& address) { return address.empty() ? "an unknown address" : address; }
 
@@ -70,13 +67,18 @@ bool OffsetCore::IsSilent(const std::string& shard) const {
   return env_.clock.Steady() - (holder == holders_.end() ? leads_since_ : holder->second.heard) >= kMissedCalls;
 }
 
-bool OffsetCore::IsGone(const ShardLog& claimant) const {
+bool OffsetCore::IsInPlace(const ShardLog& claimant) const {
   const auto holder = holders_.find(claimant.name);
   // Without an address it is in this very process (standalone): nobody else was here before.
-  if (holder == holders_.end()) return claimant.address.empty() || env_.clock.Steady() - leads_since_ >= kSilence;
-  if (env_.clock.Steady() - holder->second.heard >= kSilence) return true;
+  if (holder == holders_.end()) return claimant.address.empty();
   // Two processes cannot listen at one address: the claimant has taken its place, with other data.
   return !claimant.address.empty() && claimant.address == holder->second.address;
+}
+
+bool OffsetCore::IsGone(const ShardLog& claimant) const {
+  const auto holder = holders_.find(claimant.name);
+  const absl::Duration heard = holder == holders_.end() ? leads_since_ : holder->second.heard;
+  return env_.clock.Steady() - heard >= kSilence || IsInPlace(claimant);
 }
 
 absl::Status OffsetCore::CheckName(const ShardLog& claimant, Term term) const {
@@ -93,7 +95,7 @@ absl::Status OffsetCore::CheckName(const ShardLog& claimant, Term term) const {
                      absl::FormatDuration(kSilence)));
   }
   const std::optional<Term> claim = ProjectedClaim(RowsOf(claimant));
-  if (claim && term.value - claim->value > kLargestStep) {
+  if (claim && !CanReach(*claim, term)) {  // Such a mistake would shut the shard out.
     return absl::FailedPreconditionError(absl::StrCat("shard '", claimant.name, "' is claimed by term ", claim->value,
                                                       "; its log cannot have come to term ", term.value, " since"));
   }
@@ -135,12 +137,15 @@ void OffsetCore::Claim(ShardLog shard, Term term, index::Done<std::vector<QueueP
 }
 
 void OffsetCore::AppendClaim(ShardLog shard, Term term, index::Done<std::vector<QueueProgress>> done) {
-  if (absl::Status refused = CheckName(shard, term); !refused.ok()) {
+  absl::Status refused = recovery_.AdmitCaller(shard, term, log_->history());
+  if (refused.ok()) refused = CheckName(shard, term);
+  if (refused.ok()) refused = recovery_.AdmitClaimant(shard, log_->history(), IsInPlace(shard));
+  if (!refused.ok()) {
     ++counts_.fenced;
     return std::move(done)(std::move(refused));
   }
   TakeFormatOf(shard);
-  recovery_.OnClaim(shard, term, leadership_);
+  recovery_.OnClaim(shard, term, log_->history(), leadership_);
   StoreRecovery(shard.format_version,
                 [](const absl::Status&) {});  // in front of the claim, which makes the log a known one
   StoreSighting(shard.name);
@@ -220,6 +225,7 @@ void OffsetCore::AppendClaimRecord(const ClaimRecord& record, WithStatus done) {
 
 absl::StatusOr<Term> OffsetCore::CheckWriter(const ShardLog& shard, Term term) {
   FULMAR_RETURN_IF_ERROR(CheckFormat(shard));
+  FULMAR_RETURN_IF_ERROR(recovery_.AdmitCaller(shard, term, log_->history()));
   const auto holder = holders_.find(shard.name);
   if (holder != holders_.end() && !MayBeSame(holder->second.log, shard.log)) {
     return absl::FailedPreconditionError(absl::StrCat("shard '", shard.name, "' is the name of another log now, at ",
@@ -249,7 +255,7 @@ void OffsetCore::Renew(ShardLog shard, Term term, index::StoreMark seen, index::
     kShardThread.AssertHeld(env_.shard);
     if (!status.ok()) return std::move(done)(std::move(status));
     status = CheckWriter(shard, term).status();
-    if (absl::IsFailedPrecondition(status)) return std::move(done)(std::move(status));
+    if (!status.ok() && !absl::IsAborted(status)) return std::move(done)(std::move(status));
     if (seen.leadership != 0 && seen.leadership != leadership_ && recovery_.BeganBelow({seen.position})) {
       // The recovery lasts at least until this shard has reported. Otherwise, what it gives back would count as another
       // loss.
@@ -268,8 +274,13 @@ void OffsetCore::Renew(ShardLog shard, Term term, index::StoreMark seen, index::
     StoreRecovery(shard.format_version, [](const absl::Status&) {});  // The next call repeats what fails.
     if (!status.ok()) return std::move(done)(std::move(status));
     StoreSighting(shard.name);
-    index::StoreMark mark{
-        .leadership = leadership_, .position = changed_.value, .shards = ShardsInUse(), .term = recovery_.term()};
+    // A single server has no directory of members, which would name its cluster.
+    if (shard.address.empty() && log_->history().cluster == 0) NameCluster(env_.random.Next());
+    index::StoreMark mark{.leadership = leadership_,
+                          .position = changed_.value,
+                          .shards = ShardsInUse(),
+                          .term = recovery_.term(),
+                          .history = log_->history()};
     for (std::string& awaited : recovery_.Awaited()) {
       if (!ProjectedClaim(awaited).has_value()) mark.shards.push_back(std::move(awaited));
     }

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
 #include "fulmar/offset/v1/offset.pb.h"
+#include "services/common/encoding/history_bytes.h"
 #include "services/common/grpc/replicas_client.h"
 #include "services/common/grpc/rpc_client.h"
 #include "services/offset/offset_convert.h"
@@ -42,6 +43,7 @@ void SetClaimant(Request& request, index::ShardLog shard, Term term, const std::
   request.mutable_format()->set_applied(shard.applied.value);
   request.mutable_format()->set_leadership(shard.leadership);
   request.mutable_format()->set_position(shard.position.value);
+  request.mutable_format()->set_history(EncodeHistory(shard.history));
   request.mutable_format()->set_sighting(index::Encode(shard.of_store));
 }
 
@@ -193,9 +195,11 @@ void OffsetClient::Renew(index::ShardLog shard, Term term, index::StoreMark seen
       "RenewClaim", request,
       [done = std::move(done)](absl::StatusOr<v1::RenewClaimResponse> response) mutable {
         if (!response.ok()) return std::move(done)(response.status());
+        History history;
+        ParseHistory(response->history(), history);
         std::move(done)(index::StoreMark{
             .leadership = response->leadership(), .position = response->position(), .shards = {response->shards().begin(), response->shards().end()},
-            .term = {response->term()}});
+            .term = {response->term()}, .history = history});
       },
       Calls::Patience::kNone);  // repeated anyway
 }

@@ -141,7 +141,7 @@ void OffsetCore::OnLeader(Term term) {
   kShardThread.AssertHeld(env_.shard);
   if (phase_ == Phase::kStopping || phase_ == Phase::kBroken) return;
   BeginLeadership();
-  recovery_.BeginLeadership(term, applied_);
+  recovery_.BeginLeadership({log_->history(), term}, applied_);
   names_.BeginLeadership();
   SetPhase(Phase::kLeading, absl::OkStatus());
 }
@@ -229,6 +229,12 @@ void OffsetCore::Replicas(index::Done<log::ReplicaGroup> done) {
 void OffsetCore::ChangeMembers(std::vector<log::MemberChange> changes, index::DoneStatus done) {
   env_.shard.Post([this, changes = std::move(changes), done = std::move(done)]() mutable {
     log_->ChangeMembers(std::move(changes), std::move(done));
+  });
+}
+
+void OffsetCore::NameCluster(uint64_t cluster) {
+  env_.shard.Post([this, cluster] {
+    if (log_->history().cluster == 0) log_->JoinCluster(cluster);
   });
 }
 

@@ -93,6 +93,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void Replicas(index::Done<log::ReplicaGroup> done) override;
   void ChangeMembers(std::vector<log::MemberChange> changes, index::DoneStatus done) override;
   void TransferLeader(uint64_t id, index::DoneStatus done) override;
+  // As ReplicatedLog::JoinCluster(), unless the log has a cluster. Shards take theirs from this service.
+  void NameCluster(uint64_t cluster);
 
   void GetStatus(absl::AnyInvocable<void(OffsetStatus) &&> done);
   // The cluster's, as far as this replica has applied its log. 0: the service is new, and no shard has come yet. Any thread.
@@ -209,6 +211,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   bool CountReadersKnow(const index::TopicDefinition& topic, const std::string& shard) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // Whether the shard's leader has missed several of its calls.
   bool IsSilent(const std::string& shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  // Whether the claimant runs where the shard was.
+  bool IsInPlace(const index::ShardLog& claimant) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // Whether nobody but the claimant can have the shard now.
   bool IsGone(const index::ShardLog& claimant) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   absl::Status CheckName(const index::ShardLog& claimant, Term term) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);

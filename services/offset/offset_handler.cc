@@ -9,6 +9,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
+#include "services/common/encoding/history_bytes.h"
 #include "services/offset/drain_marks_convert.h"
 #include "services/offset/offset_convert.h"
 
@@ -137,6 +138,7 @@ index::ShardLog LogOf(const Request& request) {
   log.applied = {request.format().applied()};
   log.leadership = request.format().leadership();
   log.position = {request.format().position()};
+  ParseHistory(request.format().history(), log.history);
   log.of_store = index::DecodeSighting(request.format().sighting()).value_or(index::Sighting());
   return log;
 }
@@ -240,6 +242,7 @@ void OffsetHandler::RenewClaim(common::UnaryCall* call, const v1::RenewClaimRequ
                       response->set_leadership(mark->leadership);
                       response->set_position(mark->position);
                       response->set_term(mark->term.value);
+                      response->set_history(EncodeHistory(mark->history));
                       response->mutable_shards()->Assign(mark->shards.begin(), mark->shards.end());
                     }
                     call->Finish(ToGrpc(mark.status(), call->context()));

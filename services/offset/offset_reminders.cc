@@ -94,7 +94,8 @@ void OffsetCore::AcceptLoss(std::string log, index::DoneStatus done) {
     if (status.ok()) status = recovery_.Accept(log);
     if (!status.ok()) return std::move(done)(std::move(status));
     if (state_.ClaimOf(log).has_value() && IsSilent(log)) recovery_.GiveUp(log);
-    if (state_.ClaimOf(log).has_value() && !before.given_up.contains(log) && recovery_.record() == before) {
+    if (state_.ClaimOf(log).has_value() && !before.given_up.contains(log) && recovery_.record() == before &&
+        !recovery_.IsRefused(log)) {
       return std::move(done)(absl::FailedPreconditionError(absl::StrCat(
           "nothing was changed: shard '", log,
           "' has no loss to accept, and has answered lately. If it has just stopped for good, try again shortly")));

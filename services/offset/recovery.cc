@@ -1,23 +1,21 @@
 #include "services/offset/recovery.h"
 
 #include <algorithm>
-#include <cstdlib>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
-#include "services/log/format/histories.h"
 
 namespace fulmar::offset {
 namespace {
 
 using enum RecoveryPhase;
 
-// A second restore of one backup can have a lower term than the first.
-bool WasRestoredSince(Term earlier, Term now) {
-  return now.value >= log::kTermsAhead && std::abs(now.value - earlier.value) >= log::kTermsOfHistory;
+// What a restored shard has stored may be about data that the service has lost long ago.
+bool HasSeenLately(const index::ShardLog& shard, Term term) {
+  return !IsBeforeRestore(shard.of_store.noted_in, {shard.history, term});
 }
 
 bool IsSameLeader(const index::Sighting& last, const index::ShardLog& shard, Term term) {
@@ -31,14 +29,15 @@ const index::Sighting* FindSighting(const std::map<std::string, index::Sighting>
 
 }  // namespace
 
-void Recovery::BeginLeadership(Term term, LogPosition end_of_log) {
-  term_ = term;
+void Recovery::BeginLeadership(const Epoch& own, LogPosition end_of_log) {
+  term_ = own.term;
   leads_from_ = end_of_log;
   reported_.clear();
   last_calls_.clear();
+  refusals_.clear();
   record_ = state_.recovery();
-  if (WasRestoredSince(record_.restored_in, term)) {
-    record_.restored_in = term;
+  if (IsBeforeRestore(record_.restored_in, own)) {
+    record_.restored_in = term_;
     record_.losses.erase(own_name_);
     Await(state_.Shards(), kRecovering);
   }
@@ -53,8 +52,45 @@ Recovery::Claimant Recovery::KindOf(const index::ShardLog& shard) const {
   return shard.is_empty || (is_silent_on_it && Awaited().empty()) ? Claimant::kNew : Claimant::kUnknown;
 }
 
-void Recovery::OnClaim(const index::ShardLog& shard, Term term, uint64_t own_leadership) {
-  LookForLoss(shard, term);
+bool Recovery::IsOverruled(const std::string& log, uint64_t history) {
+  Refusal& refusal = refusals_[log];
+  if (refusal.history != history) refusal = {history};
+  return refusal.is_overruled;
+}
+
+absl::Status Recovery::AdmitCaller(const index::ShardLog& shard, Term term, const History& own) {
+  if (!shard.of_store.HasReplaced(own) || !HasSeenLately(shard, term) ||
+      IsOverruled(own_name_, shard.of_store.history.id))
+    return absl::OkStatus();
+  reported_.erase(shard.name);
+  Await({shard.name}, kInDoubt);
+  OnOwnLoss();
+  return absl::UnavailableError(
+      absl::StrCat("the offset service has its data from before it was restored or recovered. ",
+                   "Start the replicas that have gone on since, or give up what they have "
+                   "stored with `fulmarctl shard accept-loss ",
+                   own_name_, "`"));
+}
+
+absl::Status Recovery::AdmitClaimant(const index::ShardLog& shard, const History& own, bool is_in_place) {
+  const index::Sighting* const last = LastSeen(shard.name);
+  const bool goes_back = last != nullptr && last->HasReplaced(shard.history);
+  // A service that is recovering may have an older cluster than its shards.
+  const bool is_stranger = !is_in_place && !record_.awaited.contains(shard.name) && !state_.KnowsLog(shard) &&
+                           AreOfTwoClusters(shard.history, own);
+  if (!goes_back && !is_stranger) refusals_.erase(shard.name);
+  if ((!goes_back && !is_stranger) || IsOverruled(shard.name, shard.history.id)) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      "this log of '", shard.name, "' ",
+      goes_back ? "is from before the shard was restored or recovered" : "belongs to another cluster",
+      ". Stop it, and start the replicas that had the shard last. To give up their messages and go on with this log, "
+      "run `fulmarctl shard accept-loss ",
+      shard.name, "`"));
+}
+
+void Recovery::OnClaim(const index::ShardLog& shard, Term term, const History& own, uint64_t own_leadership) {
+  const bool is_loss_accepted = refusals_.erase(shard.name) > 0;
+  if (!is_loss_accepted) LookForLoss(shard, term);
   OnCall(shard, term);
   // The first release names no log, and has no report to wait for.
   if (shard.log == 0) return OnReported(shard.name);
@@ -63,23 +99,32 @@ void Recovery::OnClaim(const index::ShardLog& shard, Term term, uint64_t own_lea
     reported_.erase(shard.name);
     Await({shard.name}, claimant == Claimant::kGivenUp ? kRecovering : kInDoubt);
   }
-  // What a restored shard has stored may be about data that the service has lost long ago.
   const index::Sighting& seen = shard.of_store;
   if (seen.leadership == own_leadership || !BeganBelow(seen.position) || reported_.contains(shard.name) ||
-      WasRestoredSince(seen.term, term_) || WasRestoredSince(seen.noted_in, term))
+      WasRestoredSince(seen.epoch(), {own, term_}) || !HasSeenLately(shard, term))
     return;
   Await({shard.name}, kInDoubt);
   OnOwnLoss();
 }
 
 void Recovery::OnCall(const index::ShardLog& shard, Term term) {
-  index::Sighting& last = last_calls_[shard.name];
-  LogPosition position = shard.leadership != 0 ? shard.position : shard.applied;
-  if (IsSameLeader(last, shard, term)) position = std::max(position, last.position);  // Calls overtake each other.
-  last = {.shard = shard.name, .log = shard.log, .leadership = shard.leadership, .term = term, .position = position};
+  const index::Sighting* const stored = LastSeen(shard.name);
+  index::Sighting last = stored == nullptr ? index::Sighting{.shard = shard.name} : *stored;
+  const LogPosition position = shard.leadership != 0 ? shard.position : shard.applied;
+  // Calls overtake each other.
+  last.position = IsSameLeader(last, shard, term) ? std::max(position, last.position) : position;
+  last.log = shard.log;
+  last.leadership = shard.leadership;
+  last.See({shard.history, term});
+  last_calls_[shard.name] = std::move(last);
 }
 
 const index::Sighting* Recovery::SightingOf(const std::string& shard) const { return FindSighting(last_calls_, shard); }
+
+const index::Sighting* Recovery::LastSeen(const std::string& shard) const {
+  const index::Sighting* const last = SightingOf(shard);
+  return last != nullptr ? last : FindSighting(state_.sightings(), shard);
+}
 
 void Recovery::OnShardsNamed(const std::vector<std::string>& shards) {
   for (const std::string& shard : shards) {
@@ -102,10 +147,11 @@ void Recovery::OnOwnLoss() {
 }
 
 absl::Status Recovery::Accept(const std::string& log) {
+  if (const auto refusal = refusals_.find(log); refusal != refusals_.end()) refusal->second.is_overruled = true;
   const bool was_lost = record_.losses.erase(log) > 0;
   const bool was_awaited = record_.awaited.erase(log) > 0;
   if (was_awaited) GiveUp(log);
-  if (was_lost || was_awaited) FULMAR_LOG(kWarn, "loss_accepted", {{"log", log}});
+  if (was_lost || was_awaited || IsRefused(log)) FULMAR_LOG(kWarn, "loss_accepted", {{"log", log}});
   EndIfNobodyIsAwaited();
   if (log == own_name_ || state_.ClaimOf(log).has_value() || record_.given_up.contains(log)) return absl::OkStatus();
   return absl::NotFoundError(absl::StrCat("there is no shard '", log, "'; expected '", own_name_,
@@ -149,13 +195,14 @@ void Recovery::Enter(RecoveryPhase phase) {
 
 void Recovery::LookForLoss(const index::ShardLog& shard, Term term) {
   if (shard.log == 0) return;
+  const index::Sighting* const last = LastSeen(shard.name);
+  const Epoch now{shard.history, term};
   if (const auto loss = record_.losses.find(shard.name); loss != record_.losses.end()) {
-    if (shard.log == loss->second.lost_log || WasRestoredSince(loss->second.term, term)) record_.losses.erase(loss);
+    const Epoch lossy{last == nullptr ? History() : last->history, loss->second.term};
+    if (shard.log == loss->second.lost_log || WasRestoredSince(lossy, now)) record_.losses.erase(loss);
     return;
   }
   if (!state_.HasTopicsOn(shard.name)) return;
-  const index::Sighting* last = SightingOf(shard.name);
-  if (last == nullptr) last = FindSighting(state_.sightings(), shard.name);
   if (last == nullptr || last->log == 0) {
     if (!state_.KnowsLog(shard)) NoteLoss(shard.name, term, state_.FirstLogOf(shard.name).value_or(0));
     return;
@@ -164,7 +211,7 @@ void Recovery::LookForLoss(const index::ShardLog& shard, Term term) {
   // Version 0.3.0 says only how far it has applied, and 0.2.0 says no position.
   const LogPosition position = shard.leadership != 0 && last->leadership != 0 ? shard.position : shard.applied;
   const bool is_shorter = !IsSameLeader(*last, shard, term) && position != LogPosition() && position < last->position;
-  if (is_shorter && !WasRestoredSince(last->term, term)) NoteLoss(shard.name, term, /*lost_log=*/0);
+  if (is_shorter && !WasRestoredSince(last->epoch(), now)) NoteLoss(shard.name, term, /*lost_log=*/0);
 }
 
 void Recovery::NoteLoss(const std::string& log, Term term, uint64_t lost_log) {

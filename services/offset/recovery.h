@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "services/common/base/history.h"
 #include "services/common/base/ids.h"
 #include "services/common/system/clock.h"
 #include "services/index/ports.h"
@@ -17,11 +18,13 @@
 
 namespace fulmar::offset {
 
-// Owns the two rules that follow a loss of data.
+// Owns the rules that follow a loss of data.
 //
 // 1. A service that has lost data is *recovering*. It takes definitions back from the shards, but changes none until
 //    every shard has reported or was given up. So it never builds on a version that a shard has a newer one of.
 // 2. A log that has lost acknowledged data is listed until an operator restores it or accepts the loss.
+// 3. No log goes back behind a restore or recovery, and no shard is replaced by one of another cluster, until an
+//    operator accepts that loss.
 //
 //   kSettled ──an unknown shard with data──► kInDoubt ──a sign of loss──► kRecovering
 //    ▲  │                                       │                          ▲  │
@@ -36,13 +39,20 @@ class Recovery {
   Recovery(std::string own_name, const OffsetState& state, const common::Clock& clock)
       : own_name_(std::move(own_name)), state_(state), clock_(clock) {}
 
-  void BeginLeadership(Term term, LogPosition end_of_log);
+  void BeginLeadership(const Epoch& own, LogPosition end_of_log);
   Term term() const { return term_; }
   // A leader has all that earlier ones have answered for, unless it was started with other data.
   bool BeganBelow(LogPosition position) const { return leads_from_ < position; }
 
+  // Before any call of a shard. Errors: Unavailable (it has seen a history that has replaced the service's `own`).
+  absl::Status AdmitCaller(const index::ShardLog& shard, Term term, const History& own);
+  // Before a claim that nothing else refuses. `is_in_place`: it comes from where the shard was.
+  // Errors: FailedPrecondition.
+  absl::Status AdmitClaimant(const index::ShardLog& shard, const History& own, bool is_in_place);
+  bool IsRefused(const std::string& log) const { return refusals_.contains(log); }
+
   // The claim is accepted, and the state does not have it yet.
-  void OnClaim(const index::ShardLog& shard, Term term, uint64_t own_leadership);
+  void OnClaim(const index::ShardLog& shard, Term term, const History& own, uint64_t own_leadership);
   // The claimant has written progress, or has renewed its claim.
   void OnCall(const index::ShardLog& shard, Term term);
   // A claimant knows of these shards.
@@ -52,7 +62,7 @@ class Recovery {
   // A shard knows something that this service had stored.
   void OnOwnLoss();
 
-  // Ends the loss of this log, and the wait for it. It may be repeated. Errors: NotFound.
+  // Ends the loss of this log, the wait for it, and its refusal. It may be repeated. Errors: NotFound.
   absl::Status Accept(const std::string& log);
   // Nothing waits for this shard until it is back.
   void GiveUp(const std::string& shard) { record_.given_up.insert(shard); }
@@ -67,7 +77,14 @@ class Recovery {
 
  private:
   enum class Claimant : uint8_t { kKnown, kNew, kGivenUp, kUnknown };
+  struct Refusal {
+    uint64_t history = 0;  // of the shard that was refused, or that which has replaced the service's
+    bool is_overruled = false;
+  };
 
+  // Notes the refusal, and returns whether an operator has accepted just this one.
+  bool IsOverruled(const std::string& log, uint64_t history);
+  const index::Sighting* LastSeen(const std::string& shard) const;
   Claimant KindOf(const index::ShardLog& shard) const;
   // The phase becomes at least `phase`, unless nobody is awaited.
   void Await(const std::vector<std::string>& shards, RecoveryPhase phase);
@@ -85,6 +102,7 @@ class Recovery {
   LogPosition leads_from_;
   std::set<std::string> reported_;
   std::map<std::string, index::Sighting> last_calls_;  // by shard
+  std::map<std::string, Refusal> refusals_;            // by log
 };
 
 }  // namespace fulmar::offset

@@ -9,7 +9,6 @@
 #include "gtest/gtest.h"
 #include "services/common/sim/test_seed.h"
 #include "services/log/backup/log_copy.h"
-#include "services/log/format/histories.h"
 #include "services/offset/offset_testing.h"
 
 namespace fulmar::offset {
@@ -20,6 +19,8 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::Key;
+
+constexpr int64_t kRestored = 1'000'000;  // Only a restore or recovery leads to such a term.
 
 class RecoveryTest : public ::testing::Test {
  protected:
@@ -212,12 +213,12 @@ TEST_F(RecoveryTest, AShardWithoutTopicsLosesNothing) {
 
 TEST_F(RecoveryTest, AShardThatHasBecomeShorterIsNamedUnlessItWasRestored) {
   StartCluster();
-  Report(LogOf("a", 0xa, /*applied=*/50), log::kTermsAhead + 1);
+  Report(LogOf("a", 0xa, /*applied=*/50), kRestored + 1);
   Report(LogOf("b", 0xb, /*applied=*/50), 2);
   Report(LogOf("b", 0xb, /*applied=*/500), 3);
   EXPECT_THAT(node_.Status().losses, ElementsAre(Key("b")));
 
-  Report(LogOf("b", 0xb, /*applied=*/70), log::kTermsAhead + 1);
+  Report(LogOf("b", 0xb, /*applied=*/70), kRestored + 1);
   EXPECT_THAT(node_.Status().losses, IsEmpty());
 }
 
@@ -257,18 +258,96 @@ TEST_F(RecoveryTest, AShardThatHasStoredMoreThanTheServiceHasRevealsItsLossUnles
   index::ShardLog witness = LedBy(a_, 1, 100);
   witness.of_store = {.leadership = 7, .term = {1}, .position = {1'000'000}, .noted_in = {1}};
   Restart();
-  Report(witness, log::kTermsAhead + 1);
+  Report(witness, kRestored + 1);
   EXPECT_THAT(node_.Status().losses, IsEmpty());
 
-  witness.of_store.noted_in = {log::kTermsAhead + 1};
+  witness.of_store.noted_in = {kRestored + 1};
   Restart();
-  Report(witness, log::kTermsAhead + 2);
+  Report(witness, kRestored + 2);
   EXPECT_THAT(node_.Status().losses, ElementsAre(Key("offset")));
   EXPECT_THAT(node_.Status().awaited_shards, ElementsAre("b"));
 
   Recover();
-  Report(witness, log::kTermsAhead + 3);
+  Report(witness, kRestored + 3);
   EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+// Its history is `id`, and a restore has begun it if it has a parent.
+index::ShardLog OfHistory(index::ShardLog log, uint64_t id, uint64_t parent = 0) {
+  log.history = {.id = id, .parent = parent, .first_term = {parent == 0 ? 0 : kRestored}};
+  return log;
+}
+
+TEST_F(RecoveryTest, ASecondRestoreWithTheTermsOfTheFirstIsNoLoss) {
+  StartCluster();
+  Report(OfHistory(LedBy(b_, 1, 500), 11, /*parent=*/10), kRestored + 1);
+  Restart();
+
+  Report(OfHistory(LedBy(b_, 2, 200), 12, /*parent=*/10), kRestored + 1);
+
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, NoShardGoesBackBehindARestoreUntilTheOperatorAcceptsThat) {
+  StartCluster();
+  const index::ShardLog parent = OfHistory(LedBy(b_, 1, 900), 10), elder = OfHistory(LedBy(b_, 2, 800), 11, 10);
+  const index::ShardLog younger = OfHistory(LedBy(b_, 3, 200), 12, 10);
+  Report(elder, kRestored + 1);
+  Report(younger, kRestored + 2);
+  Restart();
+  node_.scheduler().RunFor(absl::Minutes(1));
+
+  EXPECT_THAT(std::string(node_.Claim(elder, kRestored + 3).status().message()), HasSubstr("accept-loss b"));
+  EXPECT_THAT(std::string(node_.Claim(parent, 5).status().message()), HasSubstr("before the shard was restored"));
+
+  ASSERT_TRUE(node_.AcceptLoss("b").ok());
+  Report(parent, 5);
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+  EXPECT_THAT(node_.Status().awaited_shards, IsEmpty());
+  EXPECT_TRUE(absl::IsFailedPrecondition(node_.Claim(younger, kRestored + 4).status()));
+}
+
+TEST_F(RecoveryTest, AShardMayComeBackAfterItWasStartedEmpty) {
+  StartCluster();
+  Report(OfHistory(b_, 10), 2);
+  Report(OfHistory(Empty(LogOf("b", 0xe)), 20), 1);
+
+  Report(OfHistory(b_, 10), 3);
+
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, AShardOfAnotherClusterNeverTakesTheNameOfASilentOne) {
+  StartCluster();
+  node_.scheduler().RunFor(absl::Seconds(1));
+  node_.core().NameCluster(1);
+  node_.scheduler().RunFor(absl::Minutes(1));
+  index::ShardLog stranger = OfHistory(LogOf("b", 0xf), 30);
+  stranger.address = "elsewhere:8081";
+  stranger.history.cluster = 2;
+
+  EXPECT_THAT(std::string(node_.Claim(stranger, 9).status().message()), HasSubstr("another cluster"));
+
+  ASSERT_TRUE(node_.AcceptLoss("b").ok());
+  EXPECT_TRUE(node_.Claim(stranger, 9).ok());
+}
+
+TEST_F(RecoveryTest, AServiceFromBeforeItsRestoreServesNoShardUntilTheOperatorAcceptsThat) {
+  StartCluster();
+  node_.scheduler().RunFor(absl::Seconds(1));
+  const History own = Renew(a_, 1, {}).value().history;
+  index::ShardLog witness = a_;
+  witness.of_store = {.leadership = 7, .term = {kRestored}, .noted_in = {1}, .history = {.id = 5, .parent = own.id}};
+
+  EXPECT_TRUE(absl::IsUnavailable(Renew(witness, 1, {}).status()));
+  EXPECT_THAT(std::string(node_.Claim(witness, 2).status().message()), HasSubstr("accept-loss offset"));
+  EXPECT_THAT(node_.Status().losses, ElementsAre(Key("offset")));
+  EXPECT_TRUE(absl::IsResourceExhausted(node_.EnsureTopic("new").status()));
+
+  ASSERT_TRUE(node_.AcceptLoss("offset").ok());
+  Report(witness, 2);
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+  EXPECT_TRUE(node_.EnsureTopic("new").ok());
 }
 
 TEST_F(RecoveryTest, ASightingDoesNotMoveThePositionThatShardsStore) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/common/base/history.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::registry {
@@ -13,9 +14,6 @@ namespace {
 
 // Push consumers ask for their queues every 5 s.
 constexpr absl::Duration kUntilConsumersKnow = absl::Seconds(7);
-
-// No number of elections explains such a step, only a restore or a recovery (log/format/histories.h).
-constexpr uint64_t kJumpOfTerms = 10'000;
 
 bool IsSame(const std::optional<BrokerView>& a, const BrokerView& b) {
   return a && a->replica == b.replica && a->term == b.term && a->endpoint == b.endpoint;
@@ -86,7 +84,8 @@ void RouteTable::TakeLocked(const Announcement& announcement) {
   }
   if (announcement.leader) {
     uint64_t& last = terms_.try_emplace(announcement.shard, announcement.term).first->second;
-    if (announcement.term >= std::exchange(last, announcement.term) + kJumpOfTerms) {
+    const Term before = {static_cast<int64_t>(std::exchange(last, announcement.term))};
+    if (WasRestoredSince({.term = before}, {.term = {static_cast<int64_t>(announcement.term)}})) {
       for (const auto& [name, topic] : topics_) doubted_.insert(doubted_.end(), name);
     }
   }

@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "services/common/encoding/history_bytes.h"
 #include "services/common/encoding/wire_reader.h"
 #include "services/common/encoding/wire_writer.h"
 
@@ -137,7 +138,7 @@ std::vector<OutBytes> EncodeReplicaMessage(const Sender& from, log::ReplicaMessa
   write.NumberIfSet(11, message.store_format);
   write.NumberIfSet(12, static_cast<int64_t>(message.older_replica));
   write.NumberIfSet(13, message.offered_with_far.value);
-  write.NumberIfSet(14, static_cast<int64_t>(message.standing.history));
+  WriteHistory(14, message.standing.history, write);
   write.NumberIfSet(15, static_cast<int64_t>(message.standing.folder));
   write.NumberIfSet(16, message.standing.members_index.value);
   write.NumberIfSet(17, static_cast<int64_t>(message.standing.folder_of_receiver));
@@ -181,7 +182,9 @@ bool DecodeReplicaMessage(const SharedBytes& bytes, Sender& from, log::ReplicaMe
         break;
       case 12: Number(in, message.older_replica); break;
       case 13: Number(in, message.offered_with_far); break;
-      case 14: Number(in, message.standing.history); break;
+      case 14:
+        if (in.Is(WireType::kBytes) && !ParseHistory(in.bytes(), message.standing.history)) return false;
+        break;
       case 15: Number(in, message.standing.folder); break;
       case 16: Number(in, message.standing.members_index); break;
       case 17: Number(in, message.standing.folder_of_receiver); break;

@@ -37,7 +37,12 @@ class ReplicaWireTest : public ::testing::Test {
     message.set_older_replica(static_cast<uint64_t>(Number()));
     message.set_offered_with_far(Number());
     message.set_newest_format_version(static_cast<uint32_t>(Number()));
-    message.set_history(static_cast<uint64_t>(Number()));
+    if (Below(2) == 0) {
+      message.mutable_history()->set_id(static_cast<uint64_t>(Number()) | 1);
+      message.mutable_history()->set_cluster(static_cast<uint64_t>(Number()));
+      message.mutable_history()->set_parent(static_cast<uint64_t>(Number()));
+      message.mutable_history()->set_first_term(Number() & INT64_MAX);
+    }
     message.set_folder(static_cast<uint64_t>(Number()));
     message.set_members_index(Number());
     message.set_folder_of_receiver(static_cast<uint64_t>(Number()));
@@ -86,7 +91,12 @@ v1::ReplicaMessage ToProto(const Sender& from, const log::ReplicaMessage& in) {
   out.set_store_format(in.store_format);
   out.set_older_replica(in.older_replica);
   out.set_offered_with_far(in.offered_with_far.value);
-  out.set_history(in.standing.history);
+  if (const History& history = in.standing.history; history != History()) {
+    out.mutable_history()->set_id(history.id);
+    out.mutable_history()->set_cluster(history.cluster);
+    out.mutable_history()->set_parent(history.parent);
+    out.mutable_history()->set_first_term(history.first_term.value);
+  }
   out.set_folder(in.standing.folder);
   out.set_members_index(in.standing.members_index.value);
   out.set_folder_of_receiver(in.standing.folder_of_receiver);
@@ -163,6 +173,7 @@ TEST_F(ReplicaWireTest, DamagedBytesAreTakenAsTheGeneratedParserTakesThem) {
     expected.DiscardUnknownFields();
     if (expected.store_chunk().copy() == 0) expected.clear_store_chunk();
     if (expected.disk().replica() == 0) expected.clear_disk();
+    if (expected.history().ByteSizeLong() == 0) expected.clear_history();
 
     Sender from;
     log::ReplicaMessage message;

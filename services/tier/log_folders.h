@@ -15,7 +15,7 @@ namespace fulmar::tier {
 
 // Which folder of the storage belongs to which log, and the notes beside its pieces (docs/formats.md). Calls block.
 
-// LOCATION/SHARD/log-IDENTITY, with -HISTORY unless that is 0 (log::HistoryOf). So neither two clusters nor a log and
+// LOCATION/SHARD/log-IDENTITY, with -HISTORY unless that is 0 (NumberInBuckets). So neither two clusters nor a log and
 // its restored copy ever write to the same folder.
 std::string FolderOfLog(std::string_view location, std::string_view shard, uint64_t identity, int64_t history);
 

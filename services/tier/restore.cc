@@ -55,12 +55,12 @@ class Joiner {
     return absl::OkStatus();
   }
 
-  absl::StatusOr<log::CopiedLog> Finish(uint64_t replica, std::optional<absl::Time> now) {
+  absl::StatusOr<log::CopiedLog> Finish(uint64_t replica, log::NewHistory history) {
     if (!frames_.empty()) FULMAR_RETURN_IF_ERROR(CloseSegment());
     const log::SegmentHeader open = end_.ToHeader(copied_.shard_name, kSmallestSegmentBytes);
     FULMAR_RETURN_IF_ERROR(
         common::ReplaceFile(files_, log::SegmentPath(dir_, open.base), log::EncodeSegmentHeader(open)));
-    FULMAR_RETURN_IF_ERROR(log::FinishRestore(files_, dir_, open, end_, replica, now));
+    FULMAR_RETURN_IF_ERROR(log::FinishRestore(files_, dir_, open, end_, replica, /*source=*/{}, history));
     copied_.last_time = absl::FromUnixMillis(end_.time_ms);
     copied_.last_index = {end_.next_index.value - 1};
     return copied_;
@@ -163,7 +163,7 @@ absl::StatusOr<log::CopiedLog> RestoreFromPieces(TieredFiles& files, Objects& ob
     FULMAR_RETURN_IF_ERROR(joiner.Add(*piece));
     options.progress(piece->end - begin, pieces.all().rbegin()->end - begin);
   }
-  FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored, joiner.Finish(replica, options.now));
+  FULMAR_ASSIGN_OR_RETURN(log::CopiedLog restored, joiner.Finish(replica, options.history));
   restored.missing = missing;
   return restored;
 }

@@ -13,7 +13,6 @@ import threading
 from classic_client import Client
 from classic_port import SUCCESS
 from harness import SMALL_SEGMENTS, Server, Skip, case, check, free_address, port_of, same, until
-from known_limits import known_limit
 
 ROLES = ("offset", "registry", "broker")
 LOGS = {"offset": "offset", "broker": "shard-0"}
@@ -338,16 +337,12 @@ def _(context):
 
 
 def members_files(cluster):
-    """In these, the replicas of the offset service keep the identity of their cluster and each other's addresses."""
+    """In these, the replicas of the offset service keep each other's addresses."""
     return [machine.servers["offset"].data / "offset/log/members" for machine in cluster.all]
 
 
 def stored_members(cluster):
     return [file.read_text() if file.exists() else "" for file in members_files(cluster)]
-
-
-def await_identity(cluster):
-    until(lambda: all(text.startswith("cluster:") for text in stored_members(cluster)), SECONDS, "an id")
 
 
 def use_and_kill(others):
@@ -389,19 +384,15 @@ def check_strangers_are_refused(context, cluster, others):
 @case("servers of another cluster, with their data or without our secret, are refused and harm nothing")
 def _(context):
     others = Machines(context)
-    await_identity(others)
     use_and_kill(others)
     cluster = Machines(context, with_users(context))
-    await_identity(cluster)
     check_strangers_are_refused(context, cluster, others)
 
 
-@case("servers of another cluster that has not stored its identity yet are refused too, and harm nothing")
-@known_limit("A new cluster is mixed up with another", "^our offset service has taken the other cluster's replica")
+@case("servers of another cluster that have lost their files of members are refused too, and harm nothing")
 def _(context):
     others = Machines(context)
     use_and_kill(others)
-    # It is chance whether they have agreed on an identity by now. Without these files, they start as if they had not.
     for file in members_files(others):
         file.unlink(missing_ok=True)
     check_strangers_are_refused(context, Machines(context, with_users(context)), others)

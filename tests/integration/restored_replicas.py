@@ -75,6 +75,34 @@ for each in ("broker", "offset"):
         same(set(cluster.receive("g", len(sent))), sent, "messages")
 
 
+for each, name in (("broker", "shard-0"), ("offset", "offset")):
+
+    @case(f"restored replicas: no {each} goes back behind a restore until the operator accepts the loss")
+    def _(context, role=each, log=name):
+        cluster = Cluster(context, offsets=1, brokers=1)
+        server = (cluster.brokers if role == "broker" else cluster.offsets)[0]
+        cluster.ctl("topic", "create", "t", "--queues", 1)
+        sent = cluster.send(2, "before")
+        context.fulmar("backup", "--data", server.data, "--to", "backup")
+        server.stop()
+        old = server.data.rename(context.dir / "old")
+        context.fulmar("restore", "--from", "backup", "--data", server.data)
+        server.start()
+        await_well(cluster)
+        cluster.ctl("group", "create", "since")
+        server.stop()
+        shutil.rmtree(server.data)
+        old.rename(server.data)
+
+        server.launch()
+
+        way_out = f"shard accept-loss {log}"
+        until(lambda: way_out in cluster.registry.run_ctl("cluster", "status").stdout, FILL_SECONDS, "the way out")
+        cluster.ctl("shard", "accept-loss", log)
+        await_well(cluster)
+        same(set(cluster.receive("g", len(sent))), sent, "messages")
+
+
 @case("restored replicas: one gives way to an intact majority that starts just after it")
 def _(context):
     cluster, (lost, *others) = started(context, "broker")

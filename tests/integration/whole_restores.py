@@ -171,7 +171,7 @@ def _(context):
         shutil.rmtree(context.dir / "all" / name)
 
     shards.brokers["b"] = shards.add("b")
-    shards.ctl("topic", "update", "t", "--shards", "a,b")
-    until(lambda: "b" in shards.places("t"), SECONDS, "the new shard has the topic")
+    shards.ctl("topic", "create", "newer", "--shards", "b")
+    shards.ctl("send", "newer", "only this shard has it")
     back_up(context, shards.brokers)
     restore(context, shards.offset, "--dry-run")

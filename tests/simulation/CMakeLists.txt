@@ -1,6 +1,6 @@
 # All in one thread: not `core`.
 fulmar_test(simulation_test OPTIMISED
-  SRCS changing_machines.cc channel_group.cc clients.cc cluster.cc finder.cc full_disks.cc history.cc history_test.cc machine.cc mixed_group.cc older_data.cc volume.cc offset_link.cc shortened_logs_test.cc simulation_test.cc
+  SRCS changing_machines.cc channel_group.cc clients.cc cluster.cc finder.cc full_disks.cc history.cc history_test.cc machine.cc mixed_group.cc older_data.cc other_folders.cc volume.cc offset_link.cc shortened_logs_test.cc simulation_test.cc
   DEPS fulmar_broker fulmar_members fulmar_offset fulmar_registry fulmar_sim)
 set_tests_properties(simulation_test PROPERTIES COST 100)  # the longest test starts first
 fulmar_seed_test(simulation_test *OlderData* 1)
@@ -10,5 +10,5 @@ fulmar_test(accounts_model_test OPTIMISED
   DEPS fulmar_broker fulmar_offset fulmar_sim)
 
 fulmar_test(losses_model_test OPTIMISED
-  SRCS losses_model_test.cc skipped_retries_test.cc volume.cc
+  SRCS losses_model_test.cc restored_service_test.cc skipped_retries_test.cc volume.cc
   DEPS fulmar_broker fulmar_offset fulmar_sim)

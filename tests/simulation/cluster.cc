@@ -37,9 +37,9 @@ std::vector<std::string> ClosedSegments(Machine& machine) {
 
 }  // namespace
 
-Cluster::Cluster(uint64_t seed, int64_t pace) : world_(seed, kAckWindow), clients_executor_(world_.scheduler, "clients") {
+Cluster::Cluster(uint64_t seed, int64_t pace, std::optional<uint32_t> format_version) : world_(seed, kAckWindow), clients_executor_(world_.scheduler, "clients") {
   world_.pace = pace;
-  if (Below(2) == 0) world_.first_format_version = kFirstFormatVersion;  // an upgrade, which a storm finalises
+  world_.first_format_version = format_version.value_or(Below(2) == 0 ? kFirstFormatVersion : kNewestFormatVersion);  // a storm finalises an upgrade
   for (const uint64_t id : offsets_) world_.machines[id] = std::make_unique<OffsetMachine>(world_, id, offsets_);
   for (const uint64_t id : registries_) world_.machines[id] = std::make_unique<RegistryMachine>(world_, id);
   for (const uint64_t id : brokers_) world_.machines[id] = std::make_unique<BrokerMachine>(world_, id, kFirstShard, brokers_, BrokerMachine::Others{offsets_, registries_});
@@ -128,13 +128,19 @@ void Cluster::Storm(absl::Duration length) {
   const absl::Duration set_back = Below(2) == 0 ? begin + (move - begin) * static_cast<double>(Below(100)) / 100 : absl::InfiniteDuration();
   SnapshotOffsets();
   const absl::Duration upgrade = begin + length * static_cast<double>(Below(80)) / 100;
+  absl::Duration old_folder = Below(3) == 0 ? begin + length * static_cast<double>(Below(100)) / 100 : absl::InfiniteDuration();
   while (world_.clock.Steady() < end) {
     RunWatched(world_.pace * absl::Milliseconds(100 + Below(1500)));
     if (world_.clock.Steady() >= set_back && !moving_ && set_back_ == 0) SetBackInStorm();
     if (world_.clock.Steady() >= move && !std::exchange(moving_, true)) MoveOrdered();
     if (world_.clock.Steady() >= upgrade && !finalizing_) UpgradeNext();
+    if (world_.clock.Steady() >= old_folder) {
+      old_folder = absl::InfiniteDuration();
+      BringBackOldFolder();
+    }
     RestartFaulted();
     Strike();
+    if (Below(25) == 0) AttachForeignFolder();
     if (Below(10) == 0) MoveMachine();
     // The snapshots are those of the first replicas.
     if (Below(20) == 0 && (set_back == absl::InfiniteDuration() || set_back_ > 0 || moving_)) BeginToReplaceOffset();
@@ -332,19 +338,26 @@ void Cluster::RemoveStranger() {
   world_.machines.erase(std::exchange(stranger_, 0));
 }
 
-// The offset service returns as it was when the storm began, or with nothing. It gets everything back from leaders that live on; so for a moment nothing
-// else breaks.
-void Cluster::SetBackInStorm() {
-  ++set_back_;
+void Cluster::CalmForAMoment() {
   MendAll();
   for (const auto& [id, machine] : world_.machines) machine->files.ForgetFaults();
   RestartFaulted();
   AwaitCalm("a leader serves", absl::Seconds(60), [this] { return Leader() != nullptr; });
   Run(absl::Seconds(3));
-  SetOffsetsBack(Below(2) == 0);
-  Run(absl::Seconds(5));
-  AwaitCalm("a leader serves with an older offset service", absl::Seconds(60), [this] { return Leader() != nullptr; });
-  Run(absl::Seconds(3));
+}
+
+// The offset service returns as it was when the storm began or with nothing, or it is restored once or twice. It gets everything back from leaders that live on;
+// so for a moment nothing else breaks.
+void Cluster::SetBackInStorm() {
+  CalmForAMoment();
+  const uint64_t how = Below(4);
+  for (int times = how == 3 ? 2 : 1; times > 0; --times) {
+    ++set_back_;
+    how < 2 ? SetOffsetsBack(/*to_nothing=*/how == 0) : RestoreOffsets();
+    Run(absl::Seconds(5));
+    AwaitCalm("a leader serves with an older offset service", absl::Seconds(60), [this] { return Leader() != nullptr; });
+    Run(absl::Seconds(3));
+  }
 }
 
 // In a closed segment of one broker. Whoever runs it hears of it (log::Scrubber), and another machine takes its place, sooner or later.
@@ -532,6 +545,7 @@ void Cluster::AwaitCalm(const std::string& what, absl::Duration limit, const std
 }
 
 void Cluster::MendAll() {
+  AttachOwnFolder();
   world_.network.Heal();
   world_.network.weather = {};
   world_.flipped_per_mille = 0;
@@ -631,7 +645,7 @@ void Cluster::CompareLogs(const std::vector<uint64_t>& group) {
 std::string Cluster::Summary() const {
   const History& history = world_.history;
   return absl::StrCat(strikes_, " strikes, ", history.stored(), " stored, ", history.delivered(), " delivered, ", history.acknowledged(),
-                      " acknowledged, ", history.undone(), " acknowledgements undone, ", replaced_, " replicas replaced, ", moves_, " processes moved, ", flipped_, " bits flipped, ", strangers_, " strangers, ", set_back_, " times an older offset service, newest term ", history.newest_term().value);
+                      " acknowledged, ", history.undone(), " acknowledgements undone, ", replaced_, " replicas replaced, ", moves_, " processes moved, ", flipped_, " bits flipped, ", strangers_, " strangers, ", other_folders_, " other folders, ", set_back_, " times an older offset service, newest term ", history.newest_term().value);
 }
 
 }  // namespace fulmar::simulation

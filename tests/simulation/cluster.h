@@ -21,7 +21,8 @@ namespace fulmar::simulation {
 // seed. First a storm, then calm weather in which everything must come right, then the last checks.
 class Cluster {
  public:
-  explicit Cluster(uint64_t seed, int64_t pace = 1);
+  // Without a `format_version`, every second cluster is in an upgrade from the first one.
+  explicit Cluster(uint64_t seed, int64_t pace = 1, std::optional<uint32_t> format_version = {});
   ~Cluster();
 
   // A planted bug changes the machines before they start.
@@ -47,6 +48,12 @@ class Cluster {
   std::string Summary() const;
 
  private:
+  struct Folder {
+    Volume volume;
+    std::unique_ptr<SimIndex> index = nullptr;  // null: it is made from the log
+    std::string members = {};                   // as Machine::durable_members
+  };
+
   void Strike();
   void Later(absl::Duration most, std::function<void()> task);
   void Restart(Machine& machine);
@@ -70,7 +77,16 @@ class Cluster {
   void UseUpReserves();
   void StartStranger();
   void RemoveStranger();
+  void CalmForAMoment();
   void SetBackInStorm();
+  void StopOffsets();
+  void RestoreOffsets();
+  Folder SwapFolder(Machine& machine, Folder folder);
+  bool KnowsItsMembers(const std::vector<uint64_t>& log);
+  Volume ForeignFolderOf(uint64_t id);
+  void AttachForeignFolder();
+  void AttachOwnFolder();
+  void BringBackOldFolder();
   void MendAll();
   void MoveOrdered();
   void UpgradeNext();
@@ -106,10 +122,12 @@ class Cluster {
   bool offsets_stay_down_ = false;  // also against restarts that an earlier strike has planned
   std::vector<std::string> used_topics_;
   uint64_t stranger_ = 0;                 // of another cluster, in this one by mistake; 0: none
+  uint64_t wrong_disk_at_ = 0;            // the machine that has a folder of another cluster; 0: none
+  Folder right_disk_;
   bool moving_ = false, moved_ = false;   // the topic of the message groups
   bool upgrading_ = false, finalizing_ = false;
   uint64_t damaged_ = 0;                  // the broker with a flipped bit on its disk
-  uint64_t strikes_ = 0, replaced_ = 0, moves_ = 0, flipped_ = 0, strangers_ = 0, set_back_ = 0;
+  uint64_t strikes_ = 0, replaced_ = 0, moves_ = 0, flipped_ = 0, strangers_ = 0, set_back_ = 0, other_folders_ = 0;
 };
 
 }  // namespace fulmar::simulation

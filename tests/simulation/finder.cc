@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "services/log/format/raft_state.h"
 #include "tests/simulation/call.h"
 
 namespace fulmar::simulation {
@@ -13,7 +14,7 @@ constexpr absl::Duration kBetweenRounds = absl::Seconds(1), kTimeForCard = absl:
 
 std::string MembersPathOf(const Machine& machine) { return machine.log_dir() + "/members"; }
 
-members::Directory::Options OptionsOf(const Machine& machine, uint64_t process) {
+members::Directory::Options OptionsOf(const Machine& machine, uint64_t process, fulmar::History stored = {}) {
   members::Directory::Options options;
   options.self.set_address(machine.address);
   options.self.set_process(process);
@@ -25,6 +26,7 @@ members::Directory::Options OptionsOf(const Machine& machine, uint64_t process) 
   options.replicas = machine.lists->replicas;
   options.offset_endpoints = machine.lists->offsets;
   options.registries = machine.lists->registries;
+  options.history = stored;
   return options;
 }
 
@@ -53,8 +55,10 @@ Finder::Finder(World& world, Machine& machine, common::Executor& executor)
       machine_(machine),
       executor_(executor),
       listed_offsets_(machine.lists->offsets),
-      directory_(OptionsOf(machine, world.random.Next()),
-                 common::ReadWholeFile(machine.files, MembersPathOf(machine)).value_or("")) {
+      directory_(
+          OptionsOf(machine, world.random.Next(),
+                    log::ReadRaftState(machine.files, machine.log_dir()).value_or(log::RaftState()).roster.history),
+          common::ReadWholeFile(machine.files, MembersPathOf(machine)).value_or("")) {
   Apply();
 }
 
@@ -112,6 +116,8 @@ void Finder::Answer(const Card& caller, index::Done<Card> answer) {
 void Finder::EndRound() {
   directory_.Take(std::exchange(answers_, {}), world_.random.Next());
   Store();
+  if (directory_.ClusterToLog() != 0)
+    static_cast<OffsetMachine&>(machine_).core().NameCluster(directory_.ClusterToLog());
   if (!world_.mistakes.lists_are_final) Apply();
   executor_.After(kBetweenRounds, [this] { BeginRound(); });
 }

@@ -2,8 +2,8 @@
 // shard still had disappears or is skipped, and the service names exactly the logs whose loss no operator has caused.
 // Method: an operator creates, changes, deletes, purges and brings back topics and groups, on two real shards and a
 // real offset service, while clients send and consume. Meanwhile shards are stopped or cut off, and each log is
-// restored from any earlier moment or starts empty. In the end, all that is kept comes back, and every group reads
-// everything.
+// restored from any earlier moment or starts empty. Logs also start on snapshots, on folders that a restore has
+// replaced, and on those of another cluster. In the end, all that is kept comes back, and every group reads everything.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -43,14 +43,23 @@ constexpr const char* kNames[] = {"orders", "payments", "mails"};
 constexpr int kSteps = 150;
 constexpr uint64_t kHugeQuota = 1'000'000'000;  // The operator counts changes in two quotas, which limit nothing.
 
-// All but the first are planted faults. In two, the operator gives up every shard that the service would wait for. In
-// the last, a restored shard never hears all names, however often it asks.
-enum class Waiting { kAsBuilt, kNotAfterLoss, kNotForNames, kForEver };
+// All but the first are planted.
+enum class Fault {
+  kNone,
+  kNoWaitAfterLoss,  // In these two, the operator gives up every shard that the service would wait for.
+  kNoWaitForNames,
+  kEndlessWait,   // A restored shard never hears all names, however often it asks.
+  kNoNewHistory,  // A restored log keeps the history of its backup.
+  kNoSightings,   // The logs have a format that does not store them.
+};
 
 class LossesRun {
  public:
-  LossesRun(uint64_t seed, Waiting waiting)
-      : waiting_(waiting), has_channels_(seed % 2 == 0), loses_watches_(seed % 3 == 0), cluster_(seed, Options()) {
+  LossesRun(uint64_t seed, Fault fault)
+      : fault_(fault),
+        has_channels_(seed % 2 == 0),
+        loses_watches_(seed % 3 == 0),
+        cluster_(seed, Options(), fault == Fault::kNoSightings ? kFormatWithLastingFilters : kNewestFormatVersion) {
     timers_ = std::make_unique<sim::SimExecutor>(cluster_.service().scheduler(), "links");
     for (size_t shard = 0; shard < kShards; ++shard) {
       links_[shard] = std::make_unique<SwitchedLink>(*timers_, GrowingCluster::NameOf(shard));
@@ -94,6 +103,7 @@ class LossesRun {
   struct ShardBackup {
     Volume volume;
     Messages messages;
+    int losses = 0, losses_of_service = 0;  // that it had heard of
   };
 
   static broker::ShardOptions Options() {
@@ -113,7 +123,7 @@ class LossesRun {
   }
 
   void Step() {
-    const uint64_t dice = Below(100);
+    const uint64_t dice = Below(106);
     const size_t shard = Below(kShards);
     const std::string name = kNames[Below(std::size(kNames))];
     const DeletedRef::Kind kind = Below(2) == 0 ? DeletedRef::kTopic : DeletedRef::kGroup;
@@ -129,6 +139,10 @@ class LossesRun {
     if (dice < 81) return LoseShard(shard);
     if (dice < 89) return Delete(kind, name);
     if (dice < 95) return UndeleteOrPurge(name);
+    if (dice < 97) return StartOnReplacedFolder(shard);
+    if (dice < 99) return StartServiceOnReplacedFolder();
+    if (dice < 100) return StartOnForeignFolder(shard);
+    if (dice < 101) return StartOnSnapshot(shard);
     Settle();
   }
 
@@ -140,8 +154,8 @@ class LossesRun {
   void SkipWaiting() {
     const offset::OffsetStatus status = cluster_.service().Status();
     std::vector<std::string> shards;
-    if (waiting_ == Waiting::kNotAfterLoss) shards = status.awaited_shards;
-    if (waiting_ == Waiting::kNotForNames && status.awaited_shards.empty() && !status.stuck_deletions.empty())
+    if (fault_ == Fault::kNoWaitAfterLoss) shards = status.awaited_shards;
+    if (fault_ == Fault::kNoWaitForNames && status.awaited_shards.empty() && !status.stuck_deletions.empty())
       shards = status.stuck_deletions.back().awaited;
     for (const std::string& shard : shards) FULMAR_CHECK(cluster_.service().AcceptLoss(shard).ok());
   }
@@ -314,18 +328,29 @@ class LossesRun {
     service_backups_.push_back(TakeSnapshot(cluster_.service().files(), cluster_.service().options().log.dir));
   }
 
-  void LoseService() {
+  enum class As { kLeft, kRestored };
+
+  // Returns the folder that it had.
+  Volume RestartService(const Volume& volume, As as) {
     offset::OffsetNode& service = cluster_.service();
-    const size_t backup = Below(service_backups_.size() + 1);
-    const bool starts_empty = backup == service_backups_.size();
-    starts_empty ? Tell("start the service empty") : Tell("restore the service from ", backup);
     for (const auto& link : links_) link->Connect(nullptr);
     service.Kill();
     service.files().KillProcess();
     service.ForgetIndex();
-    Replace(service.files(), service.options().log.dir, starts_empty ? Volume() : service_backups_[backup]);
+    Volume had = Replace(service.files(), service.options().log.dir, volume, as);
     FULMAR_CHECK(service.Start().ok());
     for (size_t shard = 0; shard < kShards; ++shard) links_[shard]->Connect(is_cut_[shard] ? nullptr : &service.core());
+    return had;
+  }
+
+  void LoseService() {
+    const size_t backup = Below(service_backups_.size() + 1);
+    const bool starts_empty = backup == service_backups_.size();
+    starts_empty ? Tell("start the service empty") : Tell("restore the service from ", backup);
+    const Volume had = RestartService(starts_empty ? Volume() : service_backups_[backup], As::kRestored);
+    replaced_service_ = starts_empty || service_was_lost_ ? Volume() : had;
+    replaced_shards_ = {};
+    ++losses_of_service_;
     service_was_emptied_ = starts_empty;
     service_was_lost_ = true;
     stay_done_.clear();
@@ -334,29 +359,45 @@ class LossesRun {
 
   void BackUpShard(size_t shard) {
     Tell("back up shard ", shard, " as ", shard_backups_[shard].size());
-    shard_backups_[shard].push_back({TakeSnapshot(cluster_.files(shard), cluster_.log_dir()), messages_[shard]});
+    shard_backups_[shard].push_back({TakeSnapshot(cluster_.files(shard), cluster_.log_dir()), messages_[shard],
+                                     losses_[shard], losses_of_service_ - (service_was_lost_ ? 1 : 0)});
   }
 
   // One log at a time, because nobody can know what two have lost together.
   void LoseShard(size_t shard) {
     Settle();
-    const size_t backup = Below(shard_backups_[shard].size() + 1);
-    const bool starts_empty = backup == shard_backups_[shard].size();
-    starts_empty ? Tell("start shard ", shard, " empty") : Tell("restore shard ", shard, " from ", backup);
-    const ShardBackup from = starts_empty ? ShardBackup() : shard_backups_[shard][backup];
-    const bool had_topics = std::ranges::any_of(kNames, [&](const char* name) {
+    RestoreShard(shard, Below(shard_backups_[shard].size() + 1));
+  }
+
+  bool HasTopics(size_t shard) {
+    return std::ranges::any_of(kNames, [&](const char* name) {
       const absl::StatusOr<TopicDefinition> topic = cluster_.service().GetTopic(name);
       return topic.ok() && index::IsHeldBy(*topic, GrowingCluster::NameOf(shard));
     });
+  }
+
+  // Stops the shard, and returns the folder that it had.
+  Volume SwapFolder(size_t shard, const Volume& volume, As as) {
     cluster_.Kill(shard);
     cluster_.ForgetIndex(shard);
-    Replace(cluster_.files(shard), cluster_.log_dir(), from.volume);
+    return Replace(cluster_.files(shard), cluster_.log_dir(), volume, as);
+  }
+
+  void RestoreShard(size_t shard, size_t backup) {
+    const bool starts_empty = backup == shard_backups_[shard].size();
+    starts_empty ? Tell("start shard ", shard, " empty") : Tell("restore shard ", shard, " from ", backup);
+    const ShardBackup from = starts_empty ? ShardBackup() : shard_backups_[shard][backup];
+    const bool had_topics = HasTopics(shard);
+    const Volume had = SwapFolder(shard, from.volume, As::kRestored);
+    replaced_shards_[shard] = starts_empty ? Volume() : had;
+    replaced_service_.clear();
+    ++losses_[shard];
     messages_[shard] = from.messages;
     if (starts_empty) shard_backups_[shard].clear();  // They are of another log.
     if (starts_empty && had_topics) emptied_shard_ = GrowingCluster::NameOf(shard);
     stay_done_.clear();
     // With its first watch, a restored shard asks for all names.
-    if (!starts_empty) links_[shard]->IgnoreWatches(waiting_ == Waiting::kForEver ? INT_MAX : loses_watches_ ? 1 : 0);
+    if (!starts_empty) links_[shard]->IgnoreWatches(fault_ == Fault::kEndlessWait ? INT_MAX : loses_watches_ ? 1 : 0);
     if (Below(2) == 0) {
       CutOrHeal(shard);
       StopOrStart(shard);
@@ -366,10 +407,91 @@ class LossesRun {
     Settle();
   }
 
-  void Replace(sim::SimFiles& files, const std::string& dir, const Volume& volume) {
+  // Every second restore is at the same time of day, so that different histories get the same terms.
+  Volume Replace(sim::SimFiles& files, const std::string& dir, const Volume& volume, As as) {
+    Volume had = TakeSnapshot(files, dir);
     ReturnTo(volume, files, dir);
     cluster_.Pass(absl::Seconds(5));
-    if (!volume.empty()) FULMAR_CHECK(log::GoOnAlone(files, dir, cluster_.now()).ok());
+    if (volume.empty() || as == As::kLeft) return had;
+    const log::Roster before = log::ReadRaftState(files, dir).value().roster;
+    const bool may_share_terms = Below(2) == 0 && HasHistories();
+    const log::NewHistory history{may_share_terms ? absl::UnixEpoch() : cluster_.now(), cluster_.random().Next()};
+    FULMAR_CHECK(log::GoOnAlone(files, dir, history).ok());
+    if (fault_ == Fault::kNoNewHistory) {
+      const auto file = log::RaftStateFile::Open(files, log::RaftStatePath(dir)).value();
+      log::RaftState state = file->state();
+      state.roster = before;
+      FULMAR_CHECK(file->Write(state).ok());
+    }
+    return had;
+  }
+  bool HasHistories() const { return fault_ != Fault::kNoSightings; }
+
+  // The operator notices the mistake after a while, and attaches the right folder again.
+  void CheckIsRefused(size_t shard, const Volume& volume, const std::string& address, const char* otherwise) {
+    const Volume own = SwapFolder(shard, volume, As::kLeft);
+    links_[shard]->MoveTo(address);
+    if (Below(2) == 0) RestartServiceAsItIs();
+    cluster_.Launch(shard);
+    cluster_.Pass(absl::Seconds(40));
+    if (cluster_.Serves(shard)) Fail(otherwise);
+    SwapFolder(shard, own, As::kLeft);
+    links_[shard]->MoveTo(GrowingCluster::NameOf(shard));
+    Settle();
+  }
+
+  void RestartServiceAsItIs() {
+    Tell("restart the service");
+    RestartService(TakeSnapshot(cluster_.service().files(), cluster_.service().options().log.dir), As::kLeft);
+  }
+
+  void StartOnReplacedFolder(size_t shard) {
+    if (replaced_shards_[shard].empty() || !HasHistories()) return;
+    Settle();
+    Tell("start shard ", shard, " on the folder from before its restore");
+    CheckIsRefused(shard, replaced_shards_[shard], GrowingCluster::NameOf(shard), "goes back: a shard serves");
+  }
+
+  void StartOnForeignFolder(size_t shard) {
+    if (!HasHistories()) return;
+    Settle();
+    Tell("start shard ", shard, " of another cluster");
+    GrowingCluster foreign(cluster_.random().Next(), Options());
+    while (foreign.size() <= shard) foreign.AddShard();
+    foreign.Pass(absl::Seconds(5));
+    CheckIsRefused(shard, TakeSnapshot(foreign.files(shard), foreign.log_dir()), "elsewhere", "a stranger serves");
+  }
+
+  void StartServiceOnReplacedFolder() {
+    if (replaced_service_.empty() || !HasHistories()) return;
+    Settle();
+    Tell("start the service on the folder from before its restore");
+    const Volume own = RestartService(replaced_service_, As::kLeft);
+    if (Below(2) == 0) cluster_.Kill(0);
+    if (!cluster_.runs(0)) cluster_.Launch(0);
+    cluster_.Pass(absl::Seconds(40));
+    const offset::OffsetStatus status = cluster_.service().Status();
+    if (!status.losses.contains("offset") || status.claims > 0)
+      Fail("goes back: the service has taken ", status.claims, " claims, and names ", status.losses.size(), " losses");
+    RestartService(own, As::kLeft);
+    Settle();
+  }
+
+  // Only what the service has stored can reveal this loss. The operator then restores the same snapshot.
+  void StartOnSnapshot(size_t shard) {
+    if (shard_backups_[shard].empty()) return;
+    Settle();
+    const size_t backup = shard_backups_[shard].size() - 1;
+    const ShardBackup& from = shard_backups_[shard][backup];
+    if (from.losses != losses_[shard] || from.messages == messages_[shard] || !HasTopics(shard)) return;
+    Tell("start shard ", shard, " on the snapshot ", backup);
+    service_was_lost_ = from.losses_of_service != losses_of_service_;  // The snapshot is a witness of that.
+    SwapFolder(shard, from.volume, As::kLeft);
+    RestartServiceAsItIs();
+    cluster_.Launch(shard);
+    cluster_.Pass(absl::Seconds(40));
+    if (!cluster_.service().Status().losses.contains(GrowingCluster::NameOf(shard))) Fail("unnoticed: the snapshot");
+    RestoreShard(shard, backup);
   }
 
   // ---- checks
@@ -400,7 +522,9 @@ class LossesRun {
       if (is_cut_[shard]) CutOrHeal(shard);
       if (!cluster_.runs(shard)) StopOrStart(shard);
     }
-    cluster_.Pass(absl::Seconds(40));
+    cluster_.Pass(absl::Seconds(35));
+    cluster_.offsets().NameCluster(cluster_.random().Next());  // as the directory of members does
+    cluster_.Pass(absl::Seconds(5));
     for (size_t shard = 0; shard < kShards; ++shard) {
       if (!cluster_.Serves(shard)) return Fail("stands still: shard ", shard, " does not serve 40 s after all faults");
     }
@@ -501,7 +625,7 @@ class LossesRun {
     service_was_emptied_ = service_was_lost_ = false;
   }
 
-  const Waiting waiting_;
+  const Fault fault_;
   const bool has_channels_;   // Then the topics that are created as "mails" are lite ones.
   const bool loses_watches_;  // Then a restored shard gets no answer when it first asks for all names.
   common::LogCapture log_;
@@ -511,6 +635,11 @@ class LossesRun {
   std::array<bool, kShards> is_cut_{};
   std::vector<Volume> service_backups_;
   std::array<std::vector<ShardBackup>, kShards> shard_backups_;
+  // The folders that the last restores have replaced, as long as the other side must remember that.
+  Volume replaced_service_;
+  std::array<Volume, kShards> replaced_shards_;
+  std::array<int, kShards> losses_{};
+  int losses_of_service_ = 0;
 
   std::map<Key, Life> lives_;
   // Both have the id of a group and a body. Only a loss of data may bring those of the second again.
@@ -529,20 +658,12 @@ TEST(LossesModelTest, NoHistoryForks) {
   const uint64_t runs = wanted == nullptr ? 20 : std::strtoull(wanted, nullptr, 10);
 
   for (uint64_t seed = sim::TestSeed(); seed < sim::TestSeed() + runs; ++seed) {
-    const std::string problem = LossesRun(seed, Waiting::kAsBuilt).Run();
+    const std::string problem = LossesRun(seed, Fault::kNone).Run();
     EXPECT_TRUE(problem.empty()) << problem << "\nFULMAR_SEED=" << seed;
   }
 }
 
-TEST(LossesModelTest, AGroupThatComesBackGetsNoProgressOfAYoungerNamesake) {
-  for (const uint64_t seed : {1685929312U, 1685929315U}) EXPECT_EQ(LossesRun(seed, Waiting::kAsBuilt).Run(), "");
-}
-
-TEST(LossesModelTest, TwoRestoresInARowDoNotLeadToTheTermsOfAThird) {
-  EXPECT_EQ(LossesRun(660211997, Waiting::kAsBuilt).Run(), "");
-}
-
-bool IsFound(const char* kind, Waiting fault) {
+bool IsFound(const char* kind, Fault fault) {
   for (uint64_t seed = sim::TestSeed(); seed < sim::TestSeed() + 400; ++seed) {
     if (LossesRun(seed, fault).Run().starts_with(kind)) return true;
   }
@@ -550,14 +671,22 @@ bool IsFound(const char* kind, Waiting fault) {
 }
 
 TEST(LossesModelTest, AForkIsFoundIfTheServiceDoesNotWaitAfterALoss) {
-  EXPECT_TRUE(IsFound("fork:", Waiting::kNotAfterLoss));
+  EXPECT_TRUE(IsFound("fork:", Fault::kNoWaitAfterLoss));
 }
 
 TEST(LossesModelTest, AForkIsFoundIfADeletedNameIsNotReserved) {
-  EXPECT_TRUE(IsFound("fork of a name", Waiting::kNotForNames));
+  EXPECT_TRUE(IsFound("fork of a name", Fault::kNoWaitForNames));
 }
 
-TEST(LossesModelTest, AnEndlessWaitIsFound) { EXPECT_TRUE(IsFound("stands still", Waiting::kForEver)); }
+TEST(LossesModelTest, AReturnIsFoundIfARestoreBeginsNoHistory) {
+  EXPECT_TRUE(IsFound("goes back", Fault::kNoNewHistory));
+}
+
+TEST(LossesModelTest, AnUnnoticedLossIsFoundIfNoSightingIsStored) {
+  EXPECT_TRUE(IsFound("unnoticed", Fault::kNoSightings));
+}
+
+TEST(LossesModelTest, AnEndlessWaitIsFound) { EXPECT_TRUE(IsFound("stands still", Fault::kEndlessWait)); }
 
 }  // namespace
 }  // namespace fulmar::simulation

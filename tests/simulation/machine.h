@@ -36,6 +36,7 @@ struct Mistakes {
   bool claims_give_nothing = false, progress_is_dropped = false, new_homes_do_not_wait = false, copies_lack_rows = false;
   bool progress_is_cut_only_in_memory = false;  // at the ends of a shortened log
   bool finalizes_too_early = false;
+  bool folders_share_an_id = false;  // a folder that was replaced has that of its successor
   bool lists_are_final = false;      // a process calls only the addresses that it had at its start
   bool callers_are_ignored = false;  // it does not ask a process that has called it from an unknown address
 };
@@ -192,6 +193,8 @@ class OffsetMachine final : public Machine {
   const std::string& log_name() const override { return options_.log.shard_name; }
   void AskLog(KnowLog known) override;
   offset::OffsetCore& core() { return *core_; }
+  // From now on, it waits to be filled if it starts empty.
+  void ForgetFounders() { options_.log.voters.clear(); }
 
  private:
   absl::Status Open() override;

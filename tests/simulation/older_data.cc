@@ -24,11 +24,15 @@ void Cluster::SnapshotOffsets() {
   for (Machine* const machine : Offsets()) snapshots_[machine->id] = TakeSnapshot(machine->files, machine->log_dir());
 }
 
-void Cluster::SetOffsetsBack(bool to_nothing) {
+void Cluster::StopOffsets() {
   for (Machine* const machine : Offsets()) machine->Kill();
   offsets_stay_down_ = true;
   Run(absl::Seconds(10));  // what was under way on the network is gone
   offsets_stay_down_ = false;
+}
+
+void Cluster::SetOffsetsBack(bool to_nothing) {
+  StopOffsets();
   for (Machine* const machine : Offsets()) {
     FULMAR_CHECK(!machine->running(), "its disk and index are about to be replaced");
     ReturnTo(to_nothing ? Volume() : snapshots_[machine->id], machine->files, machine->log_dir());

@@ -122,6 +122,7 @@ constexpr PlantedBug kPlantedBugs[] = {
     {"a copy of an index lacks rows", [](Cluster& cluster) { cluster.mistakes().copies_lack_rows = true; }},
     {"the upgrade is finalised beside older programs", [](Cluster& cluster) { cluster.mistakes().finalizes_too_early = true; }},
     {"message groups go on at their new shard at once", [](Cluster& cluster) { cluster.mistakes().new_homes_do_not_wait = true; }},
+    {"a folder that was replaced passes for its successor", [](Cluster& cluster) { cluster.mistakes().folders_share_an_id = true; }},
     {"addresses are read only at the start", [](Cluster& cluster) { cluster.mistakes().lists_are_final = true; }},
     {"addresses of callers are ignored", [](Cluster& cluster) { cluster.mistakes().callers_are_ignored = true; }},
 };

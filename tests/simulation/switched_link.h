@@ -32,6 +32,8 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
     for (LinkWatch* const watch : watches_) watch->Open();
   }
 
+  void MoveTo(std::string address) { address_ = std::move(address); }
+
   // So many of the next watches get no answer, not even an error.
   void IgnoreWatches(int count) { watches_to_ignore_ = count; }
 
@@ -129,7 +131,7 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
   }
 
   common::Executor& timers_;
-  const std::string address_;
+  std::string address_;
   Core* core_ = nullptr;
   int watches_to_ignore_ = 0;
   std::vector<LinkWatch*> watches_;

@@ -2,10 +2,10 @@
 
 #include "services/broker/base/outdated_deletion.h"
 #include "services/broker/state/records.h"
+#include "services/common/base/history.h"
 #include "services/common/threads/long_work.h"
 #include "services/index/deleted.h"
 #include "services/index/notes/log_notes.h"
-#include "services/log/format/histories.h"
 
 namespace fulmar::broker {
 
@@ -184,7 +184,7 @@ static ShardState::ProgressId IdOfNamesNote() { return {index::kNamesGroup, {0, 
 static bool HasNotCaughtUp(const ShardContext& context) {
   const auto& notes = context.state.logged_progress();
   const auto note = notes.find(IdOfNamesNote());
-  return log::HasJumpedPast(context.term, {note == notes.end() ? 0 : static_cast<int64_t>(note->second.sequence)});
+  return IsBeforeRestore({note == notes.end() ? 0 : static_cast<int64_t>(note->second.sequence)}, context.epoch());
 }
 
 absl::Duration TimeSinceRestore(const ShardContext& context) {

@@ -79,9 +79,11 @@ struct ShardContext : private Lifetime {
     self.applied = state.applied().position;
     self.leadership = static_cast<uint64_t>(absl::ToUnixNanos(leads_since));
     self.position = unchecked_from.value_or(state.changed());
+    self.history = log->history();
     self.of_store = state.sighting();
     return self;
   }
+  Epoch epoch() const { return {log->history(), term}; }
 
   // Whether a handle was made since the progress was claimed.
   bool IsOwn(const ReceiptHandle& handle) const { return handle.term == term && !serials.IsBefore(handle.serial, claim_mark); }

@@ -7,9 +7,9 @@
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/channel_start.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/history.h"
 #include "services/common/base/status.h"
 #include "services/index/deleted.h"
-#include "services/log/format/histories.h"
 
 namespace fulmar::broker {
 namespace {
@@ -443,7 +443,7 @@ bool ChannelSubscriptions::LoadSome(Subscription& place) {
         if (const std::string_view known = queue.NameOf(channel); !known.empty() && known != key.channel) return;
         queue.Want(channel, key.channel);
         const SubscribedAt at = DecodeSubscribedAt(value);
-        const bool is_trusted = readers.trusts_rows && !log::HasJumpedPast(context_.term, at.term);
+        const bool is_trusted = readers.trusts_rows && !IsBeforeRestore(at.term, context_.epoch());
         readers.members.Add(key.owner, channel, is_trusted ? at : ChannelMembers::kUnconfirmed);
         if (!is_trusted) BeginDoubt(readers);
       });

@@ -14,9 +14,9 @@
 #include "services/broker/groups/removed_messages.h"
 #include "services/broker/groups/restored_flights.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/history.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
-#include "services/log/format/histories.h"
 
 namespace fulmar::broker {
 namespace {
@@ -26,9 +26,7 @@ constexpr absl::Duration kJustCreated = absl::Seconds(5);
 
 // Whether members from before a restore or recovery may still be unknown. Logs before format version 3 do not note its time, so the term must tell as well.
 bool FollowsRestore(const ShardContext& context) {
-  constexpr int64_t kFirstTerms = 10;
-  const int64_t term = context.term.value;
-  return term >= log::kTermsAhead && term % log::kTermsOfHistory <= kFirstTerms && TimeSinceRestore(context) < context.options.auto_renew_limit;
+  return MayBeJustRestored(context.epoch()) && TimeSinceRestore(context) < context.options.auto_renew_limit;
 }
 
 GroupQueue::Gaps GapsIn(const Topic& topic) { return topic.definition.retention.latest_of_key ? GroupQueue::Gaps::kPossible : GroupQueue::Gaps::kNone; }

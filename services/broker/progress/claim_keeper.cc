@@ -118,6 +118,10 @@ void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
   next_renewal_ = life_.After(has_news ? absl::ZeroDuration() : kPeriod, [this] { Renew(); });
   if (absl::IsAborted(mark.status()) || absl::IsFailedPrecondition(mark.status()))
     return reactions_.refused(mark.status());
+  // It may know this term from a claim that only asked for readers, and then lacks what a whole claim writes.
+  if (mark.ok() && seen_.term != Term() &&
+      KinshipOf({mark->history, mark->term}, {seen_.history, seen_.term}) != Kinship::kSame)
+    return reactions_.refused(absl::AbortedError("the offset service has another history, and the shard claims again"));
   unanswered_ = mark.ok() ? 0 : unanswered_ + 1;
   if (unanswered_ == kUnansweredUntilLost) reactions_.lost();
   if (!mark.ok()) return;
@@ -127,6 +131,7 @@ void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
   seen_ = *mark;
   LogShards();
   LogSighting();
+  context_.log->JoinCluster(seen_.history.cluster);
   if (!new_leader) return;
   RemindAgain();
   reactions_.new_leader();
@@ -152,8 +157,11 @@ void ClaimKeeper::LogShards() {
 
 // The same holds for this one.
 void ClaimKeeper::LogSighting() {
-  const index::Sighting sighting{
-      .leadership = seen_.leadership, .term = seen_.term, .position = {seen_.position}, .noted_in = context_.term};
+  index::Sighting sighting = context_.state.sighting();
+  sighting.leadership = seen_.leadership;
+  sighting.position = {seen_.position};
+  sighting.noted_in = context_.term;
+  sighting.See({seen_.history, seen_.term});
   if (seen_.term == Term() || sighting == context_.state.sighting() ||
       context_.state.format_version() < kFormatWithIdentities)
     return;

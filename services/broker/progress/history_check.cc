@@ -7,6 +7,7 @@
 #include "services/broker/groups/dismissals.h"
 #include "services/broker/groups/fallbacks.h"
 #include "services/broker/state/records.h"
+#include "services/common/base/history.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/index/notes/lineage.h"
@@ -21,8 +22,6 @@ constexpr absl::Duration kRepeatLineageAfter = absl::Milliseconds(500);
 constexpr size_t kCorrectedBytesAtOnce = 512 << 10;
 // More copies than the lost log can have written, of which a backup of the offset service may bring back any.
 constexpr uint64_t kSequencesAhead = uint64_t{1} << 32;
-// Restore and recovery add a million or more to the term (log/log_copy.cc). No handle outlives half as many elections.
-constexpr int64_t kTermsOfOneHistory = 500'000;
 
 ShardState::ProgressId MarkId() { return {index::kUncheckedGroup, {0, 0}, "", 0}; }
 
@@ -319,7 +318,7 @@ void HistoryCheck::Append(const Progress& copies, log::AppendClass append_class,
 bool IsOfLostHistory(const ShardContext& context, const ReceiptHandle& handle) {
   // Such a handle must have the serial of its delivery, and each process begins to count at random.
   if (context.IsOwn(handle)) return false;
-  if (handle.term > context.term || context.term.value - handle.term.value > kTermsOfOneHistory) return true;
+  if (handle.term > context.term || IsBeforeRestore(handle.term, context.epoch())) return true;
   // A snapshot of a volume leaves the terms as they were.
   const auto entry = context.state.index().Read({handle.topic_id, handle.queue}, handle.offset, handle.offset + 1, 1);
   if (!entry.ok() || entry->empty()) return false;

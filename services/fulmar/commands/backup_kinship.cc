@@ -80,6 +80,11 @@ absl::Status WarnIfUnreadable(const absl::Status& status, const LogBackup& chose
 absl::Status CheckAreOfOneCluster(const std::vector<LogBackup>& backups) {
   if (std::ranges::count_if(backups, &LogBackup::exists) < 2) return absl::OkStatus();
   const absl::StatusOr<const LogBackup*> service = BackupOf(backups, "offset");
+  const uint64_t cluster = service.ok() ? (*service)->copy().history.cluster : 0;
+  const auto is_in_doubt = [cluster](const LogBackup& shard) {
+    return shard.exists() && IsShard(shard.part) && (cluster == 0 || shard.copy().history.cluster != cluster);
+  };
+  if (std::ranges::none_of(backups, is_in_doubt)) return absl::OkStatus();
   ClusterMarks marks;
   if (service.ok()) {
     const auto collect = [&](const log::RecordView& record, LogPosition) { return CollectMarks(record, marks); };
@@ -91,8 +96,7 @@ absl::Status CheckAreOfOneCluster(const std::vector<LogBackup>& backups) {
     return absl::OkStatus();
   }
   for (const LogBackup& shard : backups) {
-    if (shard.exists() && IsShard(shard.part))
-      FULMAR_RETURN_IF_ERROR(WarnIfUnreadable(CheckBelongsTo(**service, marks, shard), shard));
+    if (is_in_doubt(shard)) FULMAR_RETURN_IF_ERROR(WarnIfUnreadable(CheckBelongsTo(**service, marks, shard), shard));
   }
   return absl::OkStatus();
 }

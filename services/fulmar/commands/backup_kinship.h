@@ -8,12 +8,12 @@
 
 namespace fulmar {
 
-// Checks that the chosen generations are of one cluster. A cluster has no id, but the identities of its logs and the
-// ids of its topics are random. So a shard belongs to it if the offset service's backup knows its log or one of its
-// topics.
+// Checks that the chosen generations are of one cluster. That is so if their manifests name the same one. Backups of
+// older formats name none, and an offset service that has started empty has a new one. Then a shard belongs to the
+// cluster if the service's backup knows its log or one of its topics, whose ids are random.
 //
-// It reads the service's log, and each shard's log up to the first such record, which is nearly always in the first
-// piece. If there is nothing to compare, or a backup is damaged, it says so on standard error. Blocking.
+// For that, it reads the service's log, and each shard's log up to the first such record, which is nearly always in the
+// first piece. If there is nothing to compare, or a backup is damaged, it says so on standard error. Blocking.
 // Errors: FailedPrecondition, as Target.
 absl::Status CheckAreOfOneCluster(const std::vector<LogBackup>& backups);
 

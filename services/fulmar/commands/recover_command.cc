@@ -12,6 +12,7 @@
 #include "services/backup/server_notes.h"
 #include "services/common/base/status.h"
 #include "services/common/files/posix_files.h"
+#include "services/common/system/system_random.h"
 #include "services/fulmar/commands/backup_place.h"
 #include "services/fulmar/commands/health_command.h"
 #include "services/fulmar/commands/interruption.h"
@@ -110,7 +111,7 @@ absl::Status RecoverIfConfirmed(tier::TieredFiles& files, const ProcessOptions& 
     return absl::FailedPreconditionError(Warning(replica, VerifyClosedSegments(files, dir)));
 
   FULMAR_RETURN_IF_ERROR(backup::NoteRecovery(files, dir, replica.term));
-  FULMAR_RETURN_IF_ERROR(log::GoOnAlone(files, dir, absl::Now()));
+  FULMAR_RETURN_IF_ERROR(log::GoOnAlone(files, dir, {absl::Now(), common::SystemRandom().Next()}));
   std::cout
       << "replica " << replica.id << " of '" << replica.shard_name
       << "' is the only one now. Start it as before; then start the others with empty data folders: it fills them\n";
@@ -150,8 +151,9 @@ absl::Status RecoverSurvivor(tier::TieredFiles& files, const ProcessOptions& opt
   }
   for (const auto& [dir, term] : last_terms) {
     FULMAR_RETURN_IF_ERROR(backup::NoteRecovery(files, dir, term));
-    FULMAR_RETURN_IF_ERROR(survivors.size() == 1 ? log::GoOnAlone(files, dir, absl::Now())
-                                                 : log::GoOnTogether(files, dir, survivors));
+    FULMAR_RETURN_IF_ERROR(survivors.size() == 1
+                               ? log::GoOnAlone(files, dir, {absl::Now(), common::SystemRandom().Next()})
+                               : log::GoOnTogether(files, dir, survivors));
   }
   std::cout << "The voters are now: " << absl::StrJoin(survivors, ", ")
             << ". What only the other replicas had is lost.\n"

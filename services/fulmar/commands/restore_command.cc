@@ -19,6 +19,7 @@
 #include "services/backup/log_restore.h"
 #include "services/backup/server_notes.h"
 #include "services/common/base/status.h"
+#include "services/common/system/system_random.h"
 #include "services/fulmar/commands/backup_choice.h"
 #include "services/fulmar/commands/backup_kinship.h"
 #include "services/fulmar/commands/backup_place.h"
@@ -167,7 +168,7 @@ absl::Status RestoreLogs(BackupPlace& place, const std::vector<LogSource>& sourc
   size_t lost = 0;
   for (const LogSource& source : sources) {
     const DataPart& part = source.part;
-    log::CopyOptions options{ProgressOf(part), now, arguments.partial};
+    log::CopyOptions options{ProgressOf(part), {now, common::SystemRandom().Next()}, arguments.partial};
     RestoreMover mover(place, dirs.*part.log, arguments.tier_location);
     if (IsShard(part) && !arguments.tier_location.empty())
       options.on_segment = std::bind_front(&RestoreMover::OnSegment, &mover);

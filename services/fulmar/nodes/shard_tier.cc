@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/synchronization/notification.h"
+#include "services/common/base/history.h"
 #include "services/common/base/status.h"
 #include "services/common/encoding/crc32c.h"
 #include "services/common/monitoring/log.h"
@@ -149,7 +150,7 @@ absl::Status ShardTier::Move(broker::Shard& shard, index::KvStore& index) {
     return filled;
   }
   const std::string folder = tier::FolderOfLog(options_.tier_location, options_.shard, status.log_identity,
-                                               log::HistoryOf(status.replicas.term));
+                                               NumberInBuckets(status.replicas.term));
   if (std::exchange(folder_, folder) != folder) {
     const tier::Mover::Options options{
         .dir = log_dir_,

@@ -2,20 +2,20 @@
 
 #include <utility>
 
+#include "services/common/base/history.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/net/host_port.h"
 #include "services/common/threads/run_and_wait.h"
-#include "services/log/format/histories.h"
+#include "services/log/format/raft_state.h"
 
 namespace fulmar {
 namespace {
 
 constexpr absl::Duration kBetweenExchanges = absl::Seconds(1), kTimeForCard = absl::Seconds(1);
 
-std::string MembersPathOf(const Process& process, const ReplicaLink* link) {
-  if (link == nullptr) return "";
+std::string LogDirOf(const Process& process, const ReplicaLink& link) {
   const DataDirs dirs(process.options().server.data);
-  return members::StoredPath(link->service() == Role::kBroker ? dirs.broker_log : dirs.offset_log);
+  return link.service() == Role::kBroker ? dirs.broker_log : dirs.offset_log;
 }
 
 members::Directory::Options DirectoryOptionsOf(Process& process, const ReplicaLink* link) {
@@ -32,6 +32,9 @@ members::Directory::Options DirectoryOptionsOf(Process& process, const ReplicaLi
   options.self.set_log(link->log_name());
   options.self.set_replica(link->replicas().own_id);
   for (const Replica& replica : link->replicas().all) options.replicas[replica.id] = replica.endpoint;
+  // The others may call long before the log is open.
+  const absl::StatusOr<log::RaftState> stored = log::ReadRaftState(process.machine().files, LogDirOf(process, *link));
+  if (stored.ok()) options.history = stored->roster.history;
   if (link->service() == Role::kBroker) {
     options.offset_endpoints = configured.broker.offset_endpoints;
     options.registries = configured.broker.registries;
@@ -90,7 +93,7 @@ ClusterMembers::Peer::Peer(Process& process, Role service, const std::string& ad
 ClusterMembers::ClusterMembers(Process& process, MemberServices& cards, ReplicaLink* link)
     : process_(process),
       link_(link),
-      path_(MembersPathOf(process, link)),
+      path_(link == nullptr ? "" : members::StoredPath(LogDirOf(process, *link))),
       directory_(DirectoryOptionsOf(process, link),
                  path_.empty() ? "" : common::ReadWholeFile(process.machine().files, path_).value_or("")) {
   cards.Add(*this);
@@ -210,8 +213,8 @@ void ClusterMembers::KnowOwnLog(const log::ReplicaGroup& group) {
   absl::MutexLock lock(&mutex_);
   directory_.Know(std::move(own));
   if (is_shard) return;
-  // A restored service has a new identity. Replicas of its former history must still hear from it, and then stop.
-  const bool is_guarded = group.has_log && group.term.value < log::kTermsAhead;
+  // In older formats, a restored service has a new cluster. Replicas of its former history must still hear from it.
+  const bool is_guarded = group.has_log && (group.history.cluster != 0 || !IsRestored({group.history, group.term}));
   link_->KnowLog(is_guarded ? directory_.cluster() : 0);
 }
 
@@ -255,6 +258,7 @@ void ClusterMembers::EndRound() {
   }
   const members::Directory known = directory();
   Store(known);
+  if (known.ClusterToLog() != 0) name_cluster_(known.ClusterToLog());
   Apply(known);
   if (SetsClock()) WatchClock();
   process_.control().After(kBetweenExchanges, [this] { BeginRound(); });

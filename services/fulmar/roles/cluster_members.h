@@ -6,6 +6,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -73,6 +74,8 @@ class ClusterMembers {
   // and after each round.
   using OnRegistries = std::function<void(const std::set<std::string>&)>;
   void Start(log::ReplicaControl* own, OnRegistries on_registries = nullptr);
+  // The offset service calls this before Start(). `name` gets Directory::ClusterToLog() on the control thread.
+  void NameClusterBy(std::function<void(uint64_t)> name) { name_cluster_ = std::move(name); }
   // Before the log stops.
   void Stop();
 
@@ -122,6 +125,7 @@ class ClusterMembers {
   std::string stored_;  // by this run: a damaged log is set aside together with the file
   log::ReplicaControl* own_ = nullptr;
   OnRegistries on_registries_;
+  std::function<void(uint64_t)> name_cluster_;
   std::map<std::string, std::map<Role, Peer>> peers_;  // by address
   members::Answers answers_;                           // of the round that is under way
   bool asks_own_log_ = false, stopped_ = false;

@@ -76,6 +76,7 @@ absl::Status WithOffsetService(Process& process, MemberServices& cards, RunServi
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members, offset->core());
   const auto start = [&] {
     offset->Start();
+    members.NameClusterBy([&offset](uint64_t cluster) { offset->core().NameCluster(cluster); });
     members.Start(&offset->core());
     const std::string log_dir = DataDirs(process.options().server.data).offset_log;
     const bool is_restored = process.machine().files.Exists(log::RestoredNotePath(log_dir)).value_or(true);

@@ -8,9 +8,9 @@
 #include "absl/synchronization/notification.h"
 #include "absl/time/clock.h"
 #include "fulmar/admin/v1/admin.pb.h"
+#include "services/common/base/history.h"
 #include "services/common/grpc/rpc_client.h"
 #include "services/common/monitoring/log.h"
-#include "services/log/format/histories.h"
 #include "services/log/format/raft_state.h"
 #include "services/log/format/segment_names.h"
 
@@ -21,8 +21,8 @@ namespace {
 std::optional<log::RaftState> StoredRaftState(common::Files& files, const std::string& log_dir) {
   const auto lock = files.Lock(log::LockPath(log_dir));
   if (!lock.ok()) return std::nullopt;
-  const auto file = log::RaftStateFile::Open(files, log::RaftStatePath(log_dir));
-  return file.ok() ? std::optional((*file)->state()) : std::nullopt;
+  const absl::StatusOr<log::RaftState> state = log::ReadRaftState(files, log_dir);
+  return state.ok() ? std::optional(*state) : std::nullopt;
 }
 
 // Nothing: it does not answer, or has no entry.
@@ -52,7 +52,7 @@ absl::Status CheckNoOtherHistory(Process& process, const ReplicaLink& link, cons
   for (const Replica& other : link.known()) {
     if (other.id == link.replicas().own_id) continue;
     const std::optional<Term> term = AskForTerm(process, link, other);
-    if (!term || (!log::HasJumpedPast(own.term, *term) && !log::HasJumpedPast(*term, own.term))) continue;
+    if (!term || KinshipOf({.term = *term}, own.epoch()) == Kinship::kSame) continue;
     return absl::FailedPreconditionError(absl::StrCat(
         log_dir, " was restored or recovered and would lead alone, but replica ", other.id, " of '", own.shard_name,
         "' at ", other.endpoint,
@@ -71,7 +71,7 @@ absl::Status CheckMayLeadAlone(Process& process, const ReplicaLink& link, const 
   constexpr absl::Duration kBetweenQuestions = absl::Milliseconds(250);
   if (link.known().size() < 2) return absl::OkStatus();
   const std::optional<log::RaftState> own = StoredRaftState(process.machine().files, log_dir);
-  if (!own || own->term.value < log::kTermsAhead || own->voters != std::vector<uint64_t>{link.replicas().own_id})
+  if (!own || !IsRestored(own->epoch()) || own->voters != std::vector<uint64_t>{link.replicas().own_id})
     return absl::OkStatus();
   FULMAR_LOG(kInfo, "restored_replica_waits",
              {{"log", link.log_name()},

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "services/common/base/bytes.h"
+#include "services/common/base/history.h"
 #include "services/common/base/ids.h"
 
 namespace fulmar::log {
@@ -40,7 +41,7 @@ struct DiskReport {
 
 // Who sends a message, and what it knows of the members (format/roster.h). Earlier versions say zeros.
 struct Standing {
-  uint64_t history = 0;
+  History history;
   uint64_t folder = 0;
   LogIndex members_index;           // of the last change of members that it has applied
   uint64_t folder_of_receiver = 0;  // 0: it knows none

@@ -18,6 +18,7 @@
 #include "absl/types/span.h"
 #include "services/common/base/bytes.h"
 #include "services/common/base/format_version.h"
+#include "services/common/base/history.h"
 #include "services/common/base/ids.h"
 #include "services/common/files/async_writes.h"
 #include "services/common/files/files.h"
@@ -162,7 +163,7 @@ struct ReplicaGroup {
   uint64_t own = 0;
   uint64_t leader = 0;     // 0: none is known here
   Term term;
-  uint64_t history = 0;    // as its roster names it; 0: it has none
+  History history = {};
   bool has_log = false;    // at least one entry; without any it is new, or has lost its disk
   bool offered_log = false;  // a leader offers it a new log, which it is preparing to take
   bool following = false;  // another one leads, and this one lacks little of what that has applied: it could take over
@@ -286,6 +287,9 @@ class ReplicatedLog {
   // A message of another replica, as its transport was given it.
   virtual void Step(ReplicaMessage message) = 0;
   virtual ReplicaGroup Replicas() const = 0;
+  virtual const History& history() const = 0;
+  // From format version 4 on, a leader soon stores this cluster in its history. Callers repeat it until history() has it.
+  virtual void JoinCluster(uint64_t cluster) = 0;
   // Several changes take effect together. `done` on the shard executor when they have, or never will.
   // Errors: Unavailable (not the leader, or an earlier change is under way), InvalidArgument (no such change can be made),
   //         FailedPrecondition (a learner that lags too far to vote), AlreadyExists (a retired id), Aborted (lost leadership: it may or may not happen).

@@ -13,7 +13,6 @@
 #include "services/common/base/status.h"
 #include "services/log/format/begin_note.h"
 #include "services/log/format/frame_scanner.h"
-#include "services/log/format/histories.h"
 #include "services/log/format/raft_state.h"
 #include "services/log/format/segment_names.h"
 #include "services/log/storage/recovery.h"
@@ -23,22 +22,6 @@ namespace fulmar::log {
 namespace {
 
 constexpr uint64_t kChunkBytes = 1 << 20;
-// A prime number of steps, so that a daily job does not meet the same one again. The largest is 2e8; the offset service takes up to 1e9.
-constexpr int64_t kHistorySteps = 10'007;
-
-// Histories that go on from the same one differ by their `choice`.
-Term FirstTermOfHistory(Term last, int64_t choice) {
-  const int64_t history = (last.value + kTermsAhead) / kTermsOfHistory + 1 + 2 * (choice % kHistorySteps);
-  return {(history | 1) * kTermsOfHistory};  // odd, so never a multiple of kTermsAhead
-}
-
-// The time says where the jump ends, and not how long it is, because two jumps could add up to a third. So histories that begin
-// in different seconds, less than kHistorySteps apart, never share their terms, whichever ones they go on from.
-Term FirstTermAfter(Term last, std::optional<absl::Time> now) {
-  if (!now) return {last.value + kTermsAhead};
-  const int64_t steps_so_far = FirstTermOfHistory(last, 0).value / (2 * kTermsOfHistory) % kHistorySteps;
-  return FirstTermOfHistory(last, absl::ToUnixSeconds(*now) + kHistorySteps - steps_so_far);
-}
 
 std::string UnfinishedCopyPath(const std::string& dir) { return absl::StrCat(SegmentsDir(dir), "/copy.tmp"); }
 
@@ -156,18 +139,6 @@ absl::StatusOr<std::vector<RecoveredSegment>> SegmentsOfCopy(common::Files& file
   return segments;
 }
 
-// RaftStateFile would write to it. Errors: NotFound, DataLoss, as Files.
-absl::StatusOr<RaftState> ReadRaftState(common::Files& files, const std::string& dir) {
-  FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(RaftStatePath(dir)));
-  if (!exists) return absl::NotFoundError(RaftStatePath(dir));
-  FULMAR_ASSIGN_OR_RETURN(const std::string bytes, common::ReadWholeFile(files, RaftStatePath(dir)));
-  // The first slot is written first, so it is never the older one.
-  for (size_t at = 0; at < bytes.size(); at += kRaftStateSlotBytes) {
-    if (const std::optional<RaftStateSlot> slot = ParseRaftStateSlot(bytes.substr(at))) return slot->state;
-  }
-  return absl::DataLossError(RaftStatePath(dir) + " is damaged");
-}
-
 // What CommitNote has written. Entry 0 if there is nothing to read.
 EntryMeta ReadCommitNote(common::Files& files, const std::string& dir) {
   const std::string path = dir + "/committed";
@@ -218,9 +189,14 @@ absl::Status CheckNoLog(common::Files& files, const std::string& dir) {
   return taken ? absl::AlreadyExistsError(absl::StrCat(dir, " holds a log already")) : absl::OkStatus();
 }
 
-// The next leader names the new history, and binds the folders again.
-Roster RosterOfSurvivors(const RaftState& had, const std::vector<uint64_t>& survivors) {
-  Roster roster{.retired = had.roster.retired};
+History ChildOf(const History& source, Term first_term, uint64_t id) {
+  if (source.id == 0 && id == 0) return {};  // The log may have an older format.
+  return {.cluster = source.cluster, .id = id, .parent = source.id, .first_term = first_term};
+}
+
+// The next leader binds the folders again.
+Roster RosterOfSurvivors(const RaftState& had, const std::vector<uint64_t>& survivors, History history) {
+  Roster roster{.history = history, .retired = had.roster.retired};
   for (const uint64_t id : survivors) roster.retired.erase(id);
   return roster;
 }
@@ -255,7 +231,11 @@ absl::StatusOr<StoppedLog> OpenStopped(common::Files& files, const std::string& 
 
 }  // namespace
 
-int64_t HistoryOf(Term term) { return term.value < kTermsAhead || term.value % kTermsAhead < kTermsOfHistory ? 0 : term.value / kTermsOfHistory; }
+History LogFacts::HistoryUpTo(Term last) const {
+  if (!state) return {};
+  const History& own = state->roster.history;
+  return IsBeforeRestore(last, state->epoch()) ? History{.cluster = own.cluster, .id = own.parent} : own;
+}
 
 absl::StatusOr<LogCursor> FindEndOfLastSegment(common::Files& files, const RecoveredSegment& segment) {
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> file, files.Open(segment.path, common::OpenMode::kRead));
@@ -281,7 +261,7 @@ absl::StatusOr<LogFacts> ReadLogFacts(common::Files& files, const std::string& d
     return state.status();
   }
   // A restore into the folder of a lost log leaves the note of that one.
-  if (state.ok() && (noted.term > state->term || HasJumpedPast(state->term, noted.term))) return facts;
+  if (state.ok() && (noted.term > state->term || IsBeforeRestore(noted.term, state->epoch()))) return facts;
   facts.committed = std::max(facts.committed, noted.index);
   facts.committed_at = std::max(facts.committed_at, LogPosition{noted.begin.value + 1});
   return facts;
@@ -336,19 +316,20 @@ absl::StatusOr<LeftReplica> FindLeftReplica(common::Files& files, const std::str
   return LeftReplica{.shard_name = state.shard_name, .id = state.node_id, .voters = state.voters, .last_index = {log.end.next_index.value - 1}, .term = log.end.term};
 }
 
-absl::Status GoOnAlone(common::Files& files, const std::string& dir, std::optional<absl::Time> now) {
+absl::Status GoOnAlone(common::Files& files, const std::string& dir, NewHistory history) {
   FULMAR_ASSIGN_OR_RETURN(const StoppedLog log, OpenStopped(files, dir));
   const RaftState& had = log.state->state();
   const LogIndex last = {log.end.next_index.value - 1};
+  const Term term = FirstTermByTime(std::max(had.term, log.end.term), history.now);
   FULMAR_RETURN_IF_ERROR(common::ReplaceFile(files, RestoredNotePath(dir), ""));
   return log.state->Write({.shard_name = had.shard_name,
-                           .term = FirstTermAfter(std::max(had.term, log.end.term), now),
+                           .term = term,
                            .node_id = had.node_id,
                            .members_index = last,
                            .voters = {had.node_id},
                            .committed = last,
                            .committed_end = log.end.position,
-                           .roster = RosterOfSurvivors(had, {had.node_id})});
+                           .roster = RosterOfSurvivors(had, {had.node_id}, ChildOf(had.roster.history, term, history.id))});
 }
 
 absl::Status GoOnTogether(common::Files& files, const std::string& dir, const std::vector<uint64_t>& survivors) {
@@ -356,16 +337,17 @@ absl::Status GoOnTogether(common::Files& files, const std::string& dir, const st
   const RaftState& had = log.state->state();
   // They come to the same history without a word. One that was given another list comes to another, and is kept apart.
   uint64_t choice = 0;
-  for (const uint64_t id : survivors) choice = (choice * 101 + id) % kHistorySteps;
+  for (const uint64_t id : survivors) choice = choice * 101 + id;
+  const Term term = FirstTermByChoice(std::max(had.term, log.end.term), choice);
   FULMAR_RETURN_IF_ERROR(common::ReplaceFile(files, RestoredNotePath(dir), ""));
   return log.state->Write({.shard_name = had.shard_name,
-                           .term = FirstTermOfHistory(std::max(had.term, log.end.term), static_cast<int64_t>(choice)),
+                           .term = term,
                            .node_id = had.node_id,
                            .members_index = had.members_index,
                            .voters = survivors,
                            .committed = had.committed,
                            .committed_end = had.committed_end,
-                           .roster = RosterOfSurvivors(had, survivors)});
+                           .roster = RosterOfSurvivors(had, survivors, ChildOf(had.roster.history, term, /*id=*/0))});
 }
 
 absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& from, const std::string& to, uint64_t node_id, const CopyOptions& options) {
@@ -377,7 +359,7 @@ absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& fr
   FULMAR_ASSIGN_OR_RETURN(restored.missing, FindMissing(files, from, facts, segments, last));
   if (!restored.missing.empty() && !options.partial)
     return absl::DataLossError(absl::StrCat(from, " lacks ", restored.missing, ". With --partial, you get what is there"));
-  FULMAR_RETURN_IF_ERROR(FinishRestore(files, to, segments.back().header, last, node_id, options.now));
+  FULMAR_RETURN_IF_ERROR(FinishRestore(files, to, segments.back().header, last, node_id, facts.HistoryUpTo(last.term), options.history));
   return restored;
 }
 
@@ -391,7 +373,8 @@ absl::Status BeginRestore(common::Files& files, const std::string& to) {
   return files.SyncDir(SegmentsDir(to));
 }
 
-absl::Status FinishRestore(common::Files& files, const std::string& to, const SegmentHeader& open, const LogCursor& last, uint64_t node_id, std::optional<absl::Time> now) {
+absl::Status FinishRestore(common::Files& files, const std::string& to, const SegmentHeader& open, const LogCursor& last, uint64_t node_id, const History& source,
+                           NewHistory history) {
   const LogIndex last_index = {last.next_index.value - 1};
   // Written on in place, the last one needs the room that its header speaks of.
   const uint64_t size = kSegmentHeaderBytes + static_cast<uint64_t>(last.position.value - open.base.value);
@@ -407,13 +390,15 @@ absl::Status FinishRestore(common::Files& files, const std::string& to, const Se
 
   // Last, and in one step: until then no log is here.
   const std::string path = RaftStatePath(to);
+  const Term term = FirstTermByTime(last.term, history.now);
   RaftState state{.shard_name = open.shard_name,
-                  .term = FirstTermAfter(last.term, now),
+                  .term = term,
                   .node_id = node_id,
                   .members_index = last_index,
                   .voters = {node_id},
                   .committed = last_index,
-                  .committed_end = last.position};
+                  .committed_end = last.position,
+                  .roster = {.history = ChildOf(source, term, history.id)}};
   const std::string unfinished = absl::StrCat(path, ".tmp");
   FULMAR_ASSIGN_OR_RETURN(const bool left_over, files.Exists(unfinished));
   if (left_over) FULMAR_RETURN_IF_ERROR(files.Remove(unfinished));

@@ -10,6 +10,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/common/base/history.h"
 #include "services/common/base/ids.h"
 #include "services/common/files/files.h"
 #include "services/log/format/frame_scanner.h"
@@ -30,10 +31,16 @@ struct CopiedLog {
   std::string missing = {};   // what the source lacks
 };
 
+// What tells a new history from others that go on from the same data.
+struct NewHistory {
+  std::optional<absl::Time> now = {};  // for its first term
+  uint64_t id = 0;                     // random; 0: the first leader draws it
+};
+
 struct CopyOptions {
   std::function<void(int64_t done_bytes, int64_t all_bytes)> progress = [](int64_t, int64_t) {};
-  std::optional<absl::Time> now = {};  // see HistoryOf()
-  bool partial = false;                // go on although the beginning or the end is missing
+  NewHistory history = {};
+  bool partial = false;  // go on although the beginning or the end is missing
   // When the new log has the entries up to `end`, the last of them in a new segment. The older segments are whole, and may be replaced by stubs.
   std::function<absl::Status(const SegmentHeader& segment, LogPosition end)> on_segment = [](const SegmentHeader&, LogPosition) { return absl::OkStatus(); };
 };
@@ -43,10 +50,6 @@ struct RestoreSize {
   uint64_t log_bytes = 0;
   uint64_t segment_bytes = 0;
 };
-
-// A log that is restored or goes on alone begins a new history. Its term jumps by a step that depends on `now`, so all its replicas can tell it from the original
-// and from other copies. 0: the first history, or one that began without `now`.
-int64_t HistoryOf(Term term);
 
 // Where the entries of a log end, which may be in use. Blocking. Errors: DataLoss (what looks like the end is damage), as Files.
 absl::StatusOr<LogCursor> FindEndOfLastSegment(common::Files& files, const RecoveredSegment& segment);
@@ -60,6 +63,8 @@ struct LogFacts {
   LogIndex committed;              // the last entry that is known to be committed
   LogPosition committed_at;        // inside that entry, or its end
 
+  // That of the entries up to one of the term `last`. A restored log that has not run yet has only those of its parent.
+  History HistoryUpTo(Term last) const;
   bool IsAlone() const { return state && state->voters == std::vector{state->node_id} && state->voters_outgoing.empty(); }
 };
 // Blocking. Errors: as Files.
@@ -84,7 +89,8 @@ absl::StatusOr<CopiedLog> RestoreLog(common::Files& files, const std::string& fr
 // Its first and last step, for those who get the segments elsewhere. The first removes what an earlier attempt has left. `open` is the last segment,
 // whose file ends at `last`.
 absl::Status BeginRestore(common::Files& files, const std::string& to);
-absl::Status FinishRestore(common::Files& files, const std::string& to, const SegmentHeader& open, const LogCursor& last, uint64_t node_id, std::optional<absl::Time> now = {});
+absl::Status FinishRestore(common::Files& files, const std::string& to, const SegmentHeader& open, const LogCursor& last, uint64_t node_id, const History& source,
+                           NewHistory history);
 
 // A replica as its files say, for the recovery of a log that has lost most of its replicas.
 struct LeftReplica {
@@ -99,7 +105,7 @@ absl::StatusOr<LeftReplica> FindLeftReplica(common::Files& files, const std::str
 
 // Makes that replica the only one, with all that it has: as RestoreLog(), but in place. Entries that only the others had are lost, and they must never
 // run again with what they have: they begin anew with nothing, and are filled from this one. Errors as above.
-absl::Status GoOnAlone(common::Files& files, const std::string& dir, std::optional<absl::Time> now = {});
+absl::Status GoOnAlone(common::Files& files, const std::string& dir, NewHistory history = {});
 
 // The same for several replicas that are left. Each of them calls it with the same sorted `survivors`, which become the only voters. They then elect
 // the one with the best log, as ever, so nothing is lost that was committed and that one of them has. Errors as above.

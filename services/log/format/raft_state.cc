@@ -8,6 +8,7 @@
 #include "services/common/encoding/crc32c.h"
 #include "services/log/format/coding.h"
 #include "services/log/format/frame.h"
+#include "services/log/format/segment_names.h"
 
 namespace fulmar::log {
 namespace {
@@ -118,6 +119,17 @@ std::optional<RaftStateSlot> ParseRaftStateSlot(std::string_view bytes) {
                                  .position = {Get<int64_t>(in + kReplacedByAt + 16)},
                                  .time_ms = Get<int64_t>(in + kReplacedByAt + 24)};
   return slot;
+}
+
+absl::StatusOr<RaftState> ReadRaftState(common::Files& files, const std::string& dir) {
+  FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(RaftStatePath(dir)));
+  if (!exists) return absl::NotFoundError(RaftStatePath(dir));
+  FULMAR_ASSIGN_OR_RETURN(const std::string bytes, common::ReadWholeFile(files, RaftStatePath(dir)));
+  // The first slot is written first, so it is never the older one.
+  for (size_t at = 0; at < bytes.size(); at += kRaftStateSlotBytes) {
+    if (const std::optional<RaftStateSlot> slot = ParseRaftStateSlot(bytes.substr(at))) return slot->state;
+  }
+  return absl::DataLossError(RaftStatePath(dir) + " is damaged");
 }
 
 absl::StatusOr<std::unique_ptr<RaftStateFile>> RaftStateFile::Open(common::Files& files, const std::string& path) {

@@ -38,6 +38,8 @@ struct RaftState {
   // Random, and drawn when the log is opened without one. Version 0.3.0 writes zeros over these two.
   uint64_t folder = 0;
   Roster roster = {};  // after the same change of members
+
+  Epoch epoch() const { return {roster.history, term}; }
 };
 
 // The file raft.state: two slots of 4096 bytes that are written one after the other, each synced before the next. So at
@@ -72,6 +74,9 @@ class RaftStateFile {
   uint64_t sequence_;
   std::string owed_to_second_;  // what the first slot holds, while the disk may not have it in the second one
 };
+
+// Of the log in `dir`, without the writes of RaftStateFile. Errors: NotFound, DataLoss, as Files.
+absl::StatusOr<RaftState> ReadRaftState(common::Files& files, const std::string& dir);
 
 inline constexpr size_t kRaftStateSlotBytes = 4096;
 

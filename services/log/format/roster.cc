@@ -1,5 +1,6 @@
 #include "services/log/format/roster.h"
 
+#include "services/common/encoding/history_bytes.h"
 #include "services/common/encoding/wire_reader.h"
 #include "services/common/encoding/wire_writer.h"
 
@@ -25,7 +26,7 @@ bool ParseMember(std::string_view bytes, Roster& roster) {
 std::string EncodeRoster(const Roster& roster) {
   std::string bytes;
   wire::Writer out(bytes);
-  out.NumberIfSet(kRosterHistory, static_cast<int64_t>(roster.history));
+  WriteHistory(kRosterHistory, roster.history, out);
   for (const auto& member : roster.folders) {
     out.Message(kRosterMember, [&] {
       out.Number(kMemberId, static_cast<int64_t>(member.first));
@@ -41,7 +42,8 @@ std::optional<Roster> ParseRoster(std::string_view bytes) {
   Roster roster;
   wire::Reader in(bytes);
   while (in.Next()) {
-    if (in.field() == kRosterHistory && in.Is(wire::WireType::kVarint)) roster.history = in.varint();
+    if (in.field() == kRosterHistory && in.Is(wire::WireType::kBytes) && !ParseHistory(in.bytes(), roster.history))
+      return std::nullopt;
     if (in.field() == kRosterRetired && in.Is(wire::WireType::kVarint)) roster.retired.insert(in.varint());
     if (in.field() == kRosterMember && in.Is(wire::WireType::kBytes) && !ParseMember(in.bytes(), roster))
       return std::nullopt;

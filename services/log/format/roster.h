@@ -9,12 +9,14 @@
 #include <string>
 #include <string_view>
 
+#include "services/common/base/history.h"
+
 namespace fulmar::log {
 
-// Who the members of a log are, beyond their ids. From format version 4 on, each change of members has the whole of it.
+// Who a log and its members are, beyond their ids. From format version 4 on, each change of members has all of it.
 struct Roster {
-  // Random, and drawn by the first leader that has other replicas. A restore or recovery begins another history.
-  uint64_t history = 0;
+  // A restore draws its id. Otherwise, the first leader of that format does.
+  History history = {};
   // The data folder with which each member takes part, by its id. One that is missing has not been heard yet.
   std::map<uint64_t, uint64_t> folders = {};
   // No member gets these ids again.

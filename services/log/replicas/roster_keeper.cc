@@ -22,10 +22,13 @@ Standing RosterKeeper::StandingFor(uint64_t receiver) const {
 }
 
 // Of two replicas with one history, the one that has applied the later change of members is right.
-RosterKeeper::Verdict RosterKeeper::Judge(uint64_t sender, const Standing& standing) const {
-  if (state_.roster.history == 0) return Verdict::kMember;
+RosterKeeper::Verdict RosterKeeper::Judge(uint64_t sender, Term term, const Standing& standing) const {
+  const Kinship kinship = KinshipOf({standing.history, term}, state_.epoch());
+  if (kinship == Kinship::kLater) return Verdict::kLaterHistory;
+  if (kinship == Kinship::kEarlier && term < state_.term) return Verdict::kEarlierHistory;
+  if (kinship != Kinship::kSame) return Verdict::kOtherLog;
+  if (state_.roster.history.id == 0) return Verdict::kMember;
   const bool is_of_history = IsOfHistory(standing);
-  if (!is_of_history && standing.history != 0) return Verdict::kOtherHistory;
   if (is_of_history && standing.members_index >= state_.members_index && IsMeantForOtherFolder(standing))
     return Verdict::kReplaced;
   if (is_of_history && standing.members_index > state_.members_index) return Verdict::kMember;
@@ -35,14 +38,20 @@ RosterKeeper::Verdict RosterKeeper::Judge(uint64_t sender, const Standing& stand
 
 void RosterKeeper::Hear(uint64_t sender, const Standing& standing) {
   const bool is_current = IsOfHistory(standing) && standing.members_index == state_.members_index;
-  if (!is_current || standing.history == 0 || standing.folder == 0 || FolderOf(sender) != 0) return;
+  if (!is_current || standing.history.id == 0 || standing.folder == 0 || FolderOf(sender) != 0) return;
   if (std::ranges::count(state_.voters, sender) + std::ranges::count(state_.learners, sender) > 0)
     heard_[sender] = standing.folder;
 }
 
+bool RosterKeeper::HasNews() const {
+  const History& history = state_.roster.history;
+  return history.id == 0 || !heard_.empty() || (cluster_ != 0 && cluster_ != history.cluster);
+}
+
 absl::StatusOr<Roster> RosterKeeper::After(const std::vector<MemberChange>& changes, uint64_t random) const {
   Roster roster = state_.roster;
-  if (roster.history == 0) roster.history = random | 1;
+  if (roster.history.id == 0) roster.history.id = random | 1;
+  if (cluster_ != 0) roster.history.cluster = cluster_;
   roster.folders[state_.node_id] = state_.folder;
   roster.folders.insert(heard_.begin(), heard_.end());
   for (const MemberChange& change : changes) {

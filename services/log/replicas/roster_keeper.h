@@ -24,29 +24,37 @@ class RosterKeeper {
   Standing StandingFor(uint64_t receiver) const;
   enum class Verdict : uint8_t {
     kMember,
-    kOtherHistory,
+    kEarlierHistory,  // The sender must hear of this replica's term, which stops it.
+    kLaterHistory,    // This replica must stop, unless it is empty.
+    kOtherLog,
     kOtherFolder,  // The sender has the id of a member, but not its folder.
     kReplaced,     // The sender knows that this replica's id belongs to another folder.
   };
-  Verdict Judge(uint64_t sender, const Standing& standing) const;
-  bool IsOfHistory(const Standing& standing) const { return standing.history == state_.roster.history; }
+  Verdict Judge(uint64_t sender, Term term, const Standing& standing) const;
   bool IsMeantForOtherFolder(const Standing& standing) const {
     return standing.folder_of_receiver != 0 && standing.folder_of_receiver != state_.folder;
   }
 
   // ---- the leader
   void Hear(uint64_t sender, const Standing& standing);
-  void ForgetHeard() { heard_.clear(); }
-  bool HasNews() const { return state_.roster.history == 0 || !heard_.empty(); }
+  void JoinCluster(uint64_t cluster) { cluster_ = cluster; }
+  // Both of these count only until the next change of members or of the leader.
+  void ForgetHeard() {
+    heard_.clear();
+    cluster_ = 0;
+  }
+  bool HasNews() const;
   // The roster that goes with these changes. `random` names a history that has no id yet.
   // Errors: AlreadyExists (a retired id), Unavailable (a learner was not heard yet), ResourceExhausted.
   absl::StatusOr<Roster> After(const std::vector<MemberChange>& changes, uint64_t random) const;
 
  private:
   uint64_t FolderOf(uint64_t id) const;
+  bool IsOfHistory(const Standing& standing) const { return standing.history.id == state_.roster.history.id; }
 
   const RaftState& state_;
   std::map<uint64_t, uint64_t> heard_;  // Folders that the roster lacks.
+  uint64_t cluster_ = 0;                // The one that the log is to join.
 };
 
 }  // namespace fulmar::log

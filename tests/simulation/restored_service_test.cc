@@ -1,0 +1,117 @@
+// Goal: a restore of the offset service under a running shard neither repeats nor skips messages later.
+// Method: the shortest forms of what the model of losses has found.
+#include <gtest/gtest.h>
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "services/broker/state/message_record.h"
+#include "services/common/monitoring/log.h"
+#include "services/common/sim/test_seed.h"
+#include "services/log/backup/log_copy.h"
+#include "tests/simulation/growing_cluster.h"
+#include "tests/simulation/switched_link.h"
+#include "tests/simulation/volume.h"
+
+namespace fulmar::simulation {
+namespace {
+
+class RestoredServiceTest : public testing::Test {
+ public:
+  RestoredServiceTest(const RestoredServiceTest&) = delete;
+  RestoredServiceTest& operator=(const RestoredServiceTest&) = delete;
+
+ protected:
+  RestoredServiceTest() {
+    link_.Connect(&cluster_.offsets());
+    cluster_.AddShard(&link_, &link_);
+    FULMAR_CHECK(cluster_.service().Ensure({.name = "t", .queues = 1}).ok());
+    Pass();
+  }
+  ~RestoredServiceTest() override { cluster_.Kill(0); }
+
+  void Pass() { cluster_.Pass(absl::Seconds(40)); }
+  Volume BackUp() { return TakeSnapshot(cluster_.service().files(), cluster_.service().options().log.dir); }
+  // The shard does not reach it yet.
+  void Restore(const Volume& backup) {
+    offset::OffsetNode& service = cluster_.service();
+    link_.Connect(nullptr);
+    service.Kill();
+    service.files().KillProcess();
+    service.ForgetIndex();
+    ReturnTo(backup, service.files(), service.options().log.dir);
+    FULMAR_CHECK(log::GoOnAlone(service.files(), service.options().log.dir, {.id = cluster_.random().Next()}).ok());
+    FULMAR_CHECK(service.Start().ok());
+  }
+  void Send() {
+    const broker::MessageView view{.type = 1, .message_id = "id", .body = "body"};
+    broker::SendCommand command{.client = client_, .topic = "t"};
+    command.messages.push_back({EncodeMessageRecord(view), std::string("id"), view.tag_hash});
+    using Sent = absl::StatusOr<std::vector<broker::SendOutcome>>;
+    ASSERT_TRUE(cluster_.Ask<Sent>([&](auto done) { cluster_.shard(0).Send(std::move(command), done); }).ok());
+  }
+  // Returns how many messages the group "g" has got.
+  size_t Consume() {
+    const broker::ReceiveCommand command{
+        .client = client_, .topic = "t", .group = "g", .max_messages = 32, .invisible_duration = absl::Seconds(10)};
+    using Got = absl::StatusOr<std::vector<broker::Delivered>>;
+    const Got got = cluster_.Ask<Got>([&](auto done) { cluster_.shard(0).Receive(command, done); });
+    if (!got.ok()) return 0;
+    broker::AckCommand ack{client_, "t", "g", {}};
+    for (const broker::Delivered& message : *got) ack.entries.push_back({message.receipt_handle, ""});
+    using Acked = absl::StatusOr<std::vector<absl::Status>>;
+    if (!got->empty()) cluster_.Ask<Acked>([&](auto done) { cluster_.shard(0).Ack(ack, done); }).IgnoreError();
+    Pass();
+    return got->size();
+  }
+
+  const broker::ClientRef client_{.client_id = "client"};
+  common::LogCapture log_;
+  GrowingCluster cluster_{sim::TestSeed(), {}};
+  sim::SimExecutor timers_{cluster_.service().scheduler(), "link"};
+  SwitchedLink link_{timers_, "shard-0"};
+};
+
+TEST_F(RestoredServiceTest, AClaimThatOnlyAsksForReadersDoesNotHideTheRestore) {
+  const Volume backup = BackUp();
+  cluster_.KillAndStart(0, absl::Seconds(1));
+  Pass();
+  using Status = absl::StatusOr<broker::ShardStatus>;
+  const broker::ShardStatus shard = cluster_.Ask<Status>([&](auto done) { cluster_.shard(0).Status(done); }).value();
+  Restore(backup);
+  // These also make the restored log longer than the one that the shard has seen.
+  for (int i = 0; i < 20; ++i)
+    ASSERT_TRUE(cluster_.service().Claim({"shard-0", shard.log_identity, "shard-0"}, shard.log.term.value).ok());
+
+  link_.Connect(&cluster_.offsets());
+  Pass();
+  Send();
+  ASSERT_EQ(Consume(), 1U);
+  cluster_.KillAndStart(0, absl::Seconds(1));
+
+  EXPECT_EQ(Consume(), 0U);
+}
+
+TEST_F(RestoredServiceTest, AGroupThatComesBackGetsNoProgressOfAYoungerNamesake) {
+  const uint64_t elder = index::IdOf(cluster_.service().EnsureGroup("g").value());
+  Pass();
+  ASSERT_TRUE(cluster_.service().DeleteGroup("g").ok());
+  Pass();
+  Send();
+  ASSERT_EQ(Consume(), 1U);
+  const Volume backup = BackUp();
+  const index::Undeletion undeletion{{index::DeletedRef::kGroup, "g", elder}, "g", /*replaces=*/true};
+  ASSERT_EQ(cluster_.Ask<absl::Status>([&](auto done) { cluster_.offsets().Undelete(undeletion, done); }),
+            absl::OkStatus());
+  Pass();
+
+  Restore(backup);
+  link_.Connect(&cluster_.offsets());
+  Pass();
+
+  EXPECT_EQ(Consume(), 1U);
+}
+
+}  // namespace
+}  // namespace fulmar::simulation
