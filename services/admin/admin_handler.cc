@@ -443,7 +443,6 @@ void AdminHandler::TransferLeader(common::UnaryCall* reply, const admin::v1::Tra
 }
 
 void AdminHandler::DrainShard(common::UnaryCall* reply, const admin::v1::DrainShardRequest* request, admin::v1::DrainShardResponse*) {
-  if (drain_shard_ != nullptr) return drain_shard_(request->shard(), !request->cancel(), AnswerStatus(reply));
   definitions_.DrainShard(request->shard(), !request->cancel(), AnswerStatus(reply));
 }
 

@@ -65,9 +65,6 @@ class AdminHandler final : public common::RpcService {
   // How the whole cluster is, or (`only_itself`) this process.
   using StatusFn = absl::AnyInvocable<void(bool only_itself, index::Done<admin::v1::GetClusterStatusResponse> done)>;
   AdminHandler(index::DefinitionStore& definitions, AdminView& view, const common::Clock& clock, common::Executor& timers, SetLogLevelFn set_log_level, DrainFn drain, StatusFn status);
-  // Instead of DefinitionStore::DrainShard(). Before the server serves.
-  using DrainShardFn = absl::AnyInvocable<void(std::string shard, bool drain, index::DoneStatus done)>;
-  void DrainShardsBy(DrainShardFn drain_shard) { drain_shard_ = std::move(drain_shard); }
   // A call about the replicas of one log. Its router passes it on and finishes `reply`, or calls `answer_here`, on any thread.
   struct ReplicaCall {
     common::UnaryCall* reply;
@@ -141,7 +138,6 @@ class AdminHandler final : public common::RpcService {
   common::Executor& timers_;
   SetLogLevelFn set_log_level_;
   DrainFn drain_;
-  DrainShardFn drain_shard_;
   StatusFn status_;
   std::function<void(ReplicaCall)> route_ = [](const ReplicaCall& call) { call.answer_here(); };
 };

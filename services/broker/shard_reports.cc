@@ -348,6 +348,7 @@ void ShardImpl::Status(Done<ShardStatus> done) {
     if (status.health.ok()) status.health = context_.imbalance;
     status.replicas = log_->Replicas();
     status.format_version = context_.state.format_version();
+    status.drains = context_.KnownDrains();
     status.index_format = context_.state.index_format();
     if (status.index_format < context_.options.index_format)
       status.index_format_refused_for = status.replicas.older_replica.value_or(0);

@@ -13,6 +13,7 @@
 #include "services/common/base/format_version.h"
 #include "services/common/base/ids.h"
 #include "services/index/definitions.h"
+#include "services/index/drains.h"
 #include "services/index/progress.h"
 #include "services/index/sighting.h"
 #include "services/index/subscription.h"
@@ -37,12 +38,13 @@ struct ShardLog {
   uint32_t newest_format_version = kNewestFormatVersion;  // that its program knows
   bool is_empty = false;                                  // it has no topic and no group
   LogPosition applied;                                    // how far the log is committed and applied; 0: an earlier version does not say
-  // Earlier versions do not say these four.
+  // Earlier versions do not say the rest.
   uint64_t leadership = 0;  // as in a Sighting
   // The same, once the leader has compared its log with the store's progress. Until then, it is where the part begins that nobody has compared.
   LogPosition position;
   History history;
   Sighting of_store;        // as the log has it
+  Drains drains;            // all that the shard has heard of
 };
 
 // What a shard remembers of the store's last answer, and shows with its next call. By that, the store notices that it has lost data.
@@ -54,6 +56,7 @@ struct StoreMark {
   std::vector<uint64_t> deletions = {};  // set by the shard: the versions of the unconfirmed deletions that its log has
   Term term = {};                        // of the store; 0: an earlier version does not say
   History history = {};                  // of the store
+  Drains drains = {};                    // set by the store
 };
 
 class ProgressStore {
@@ -148,6 +151,8 @@ class DefinitionStore {
   // Closes every topic of the shard, and lets no new one begin there; or (`drain` false) takes it into use for new topics again. OK when all definitions
   // say so: may be repeated. NotFound; FailedPrecondition: there is no other shard.
   virtual void DrainShard(std::string shard, bool drain, DoneStatus done) = 0;
+  // For brokers of 0.2.0 and 0.3.0, whose other calls have no drains. Takes the newer ones of `given`, and answers all.
+  virtual void ExchangeDrains(Drains /*given*/, Done<Drains> done) { std::move(done)(absl::UnimplementedError("this store keeps no drains")); }
   virtual void DeleteTopic(std::string name, DoneStatus done) = 0;
   virtual void GetTopic(std::string name, Done<TopicDefinition> done) = 0;
   virtual void ListTopics(Done<std::vector<TopicDefinition>> done) = 0;

@@ -93,6 +93,7 @@ absl::Status LogCompaction::Add(std::string_view key, std::string_view value, Ch
       break;
     }
     case 'v': chunk.records.push_back({RecordType::kClusterFormat, std::string(stored.body)}); break;
+    case index::kDrainsKey[0]: chunk.records.push_back({RecordType::kDrains, std::string(stored.body)}); break;
     case kRecoveryKey[0]: chunk.records.push_back({RecordType::kRecovery, std::string(stored.body)}); break;
     case index::kSightingKind: chunk.records.push_back({RecordType::kSighting, std::string(stored.body)}); break;
     case 'k': chunk.records.push_back({RecordType::kClaim, std::string(stored.body)}); break;

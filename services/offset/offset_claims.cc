@@ -38,6 +38,7 @@ bool MayBeSame(uint64_t one, uint64_t other) { return one == 0 || other == 0 || 
 
 void OffsetCore::BeginLeadership() {
   holders_.clear();
+  LoadDrains();
   leadership_ = std::max<uint64_t>(1, env_.random.Next());
   leads_since_ = env_.clock.Steady();
   changed_ = applied_;
@@ -145,6 +146,7 @@ void OffsetCore::AppendClaim(ShardLog shard, Term term, index::Done<std::vector<
     return std::move(done)(std::move(refused));
   }
   TakeFormatOf(shard);
+  TakeDrains(shard.drains, shard.format_version);
   recovery_.OnClaim(shard, term, log_->history(), leadership_);
   StoreRecovery(shard.format_version,
                 [](const absl::Status&) {});  // in front of the claim, which makes the log a known one
@@ -212,7 +214,6 @@ void OffsetCore::ReadGroup(ShardLog shard, Term term, std::string group, index::
 void OffsetCore::AppendClaimRecord(const ClaimRecord& record, WithStatus done) {
   PendingClaim& pending = pending_claims_[record.shard];
   pending.term = std::max(pending.term, record.term);
-  pending.draining = record.draining;
   ++pending.on_their_way;
   Append(log::RecordType::kClaim, Encode(record),
          [this, shard = record.shard, done = std::move(done)](absl::Status status) mutable {
@@ -264,6 +265,7 @@ void OffsetCore::Renew(ShardLog shard, Term term, index::StoreMark seen, index::
       status.Update(absl::AbortedError("the offset service has older data than before, and the shard claims again"));
     }
     if (status.ok()) recovery_.OnShardsNamed(seen.shards);
+    TakeDrains(shard.drains, state_.format_version());
     // Version 0.2.0 does not say when it is done. It has had two seconds since this leader's last answer.
     const bool is_done = seen.is_reminded || shard.newest_format_version < kFormatWithLastingFilters;
     if (status.ok() && is_done && seen.leadership == leadership_) {
@@ -280,7 +282,8 @@ void OffsetCore::Renew(ShardLog shard, Term term, index::StoreMark seen, index::
                           .position = changed_.value,
                           .shards = ShardsInUse(),
                           .term = recovery_.term(),
-                          .history = log_->history()};
+                          .history = log_->history(),
+                          .drains = drains_};
     for (std::string& awaited : recovery_.Awaited()) {
       if (!ProjectedClaim(awaited).has_value()) mark.shards.push_back(std::move(awaited));
     }

@@ -45,6 +45,7 @@ void SetClaimant(Request& request, index::ShardLog shard, Term term, const std::
   request.mutable_format()->set_position(shard.position.value);
   request.mutable_format()->set_history(EncodeHistory(shard.history));
   request.mutable_format()->set_sighting(index::Encode(shard.of_store));
+  *request.mutable_format()->mutable_drains() = ToProto(shard.drains);
 }
 
 template <class T>
@@ -193,13 +194,19 @@ void OffsetClient::Renew(index::ShardLog shard, Term term, index::StoreMark seen
   request.mutable_deletions()->Assign(seen.deletions.begin(), seen.deletions.end());
   calls_->Unary<v1::RenewClaimRequest, v1::RenewClaimResponse>(
       "RenewClaim", request,
-      [done = std::move(done)](absl::StatusOr<v1::RenewClaimResponse> response) mutable {
+      [calls = calls_, own = request.format().drains(), done = std::move(done)](absl::StatusOr<v1::RenewClaimResponse> response) mutable {
         if (!response.ok()) return std::move(done)(response.status());
-        History history;
-        ParseHistory(response->history(), history);
-        std::move(done)(index::StoreMark{
+        index::StoreMark mark{
             .leadership = response->leadership(), .position = response->position(), .shards = {response->shards().begin(), response->shards().end()},
-            .term = {response->term()}, .history = history});
+            .term = {response->term()}, .drains = FromProto(response->drains())};
+        ParseHistory(response->history(), mark.history);
+        if (response->has_drains()) return std::move(done)(std::move(mark));
+        // Versions 0.2.0 and 0.3.0 have a call for them.
+        auto add_drains = [mark = std::move(mark), done = std::move(done)](const absl::StatusOr<v1::DrainMarks>& drains) mutable {
+          if (drains.ok()) mark.drains = FromProto(*drains);
+          std::move(done)(std::move(mark));
+        };
+        calls->Unary<v1::DrainMarks, v1::DrainMarks>("ExchangeDrains", own, std::move(add_drains), Calls::Patience::kNone);
       },
       Calls::Patience::kNone);  // repeated anyway
 }

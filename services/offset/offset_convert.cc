@@ -50,6 +50,23 @@ std::vector<index::DeletedRow> FromProto(const v1::ListDeletedResponse& proto) {
   return rows;
 }
 
+v1::DrainMarks ToProto(const index::Drains& drains) {
+  v1::DrainMarks proto;
+  for (const auto& [shard, mark] : drains) {
+    v1::DrainMarks::Mark& row = *proto.add_marks();
+    row.set_shard(shard);
+    row.set_drained(mark.drained);
+    row.set_version(static_cast<int64_t>(mark.version));
+  }
+  return proto;
+}
+
+index::Drains FromProto(const v1::DrainMarks& proto) {
+  index::Drains drains;
+  for (const v1::DrainMarks::Mark& row : proto.marks()) drains[row.shard()] = {row.drained(), static_cast<uint64_t>(row.version())};
+  return drains;
+}
+
 v1::WatchDefinitionsResponse ToProto(const DefinitionEvent& event) {
   v1::WatchDefinitionsResponse proto;
   switch (event.kind) {

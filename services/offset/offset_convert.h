@@ -18,6 +18,9 @@ index::DeletedRef FromProto(const v1::DeletedRef& proto);
 v1::ListDeletedResponse ToProto(const std::vector<index::DeletedRow>& rows);
 std::vector<index::DeletedRow> FromProto(const v1::ListDeletedResponse& proto);
 
+v1::DrainMarks ToProto(const index::Drains& drains);
+index::Drains FromProto(const v1::DrainMarks& proto);
+
 v1::WatchDefinitionsResponse ToProto(const index::DefinitionEvent& event);
 // DataLoss: not an event that we know.
 absl::StatusOr<index::DefinitionEvent> FromProto(const v1::WatchDefinitionsResponse& proto);

@@ -117,6 +117,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void UpdateTopic(index::TopicDefinition topic, index::Done<index::TopicDefinition> done) override;
   void ReportHolder(index::HolderReport report, index::Done<index::TopicDefinition> done) override;
   void DrainShard(std::string shard, bool drain, index::DoneStatus done) override;
+  void ExchangeDrains(index::Drains given, index::Done<index::Drains> done) override;
   void DeleteTopic(std::string name, index::DoneStatus done) override;
   void GetTopic(std::string name, index::Done<index::TopicDefinition> done) override;
   void ListTopics(index::Done<std::vector<index::TopicDefinition>> done) override;
@@ -290,8 +291,15 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   absl::StatusOr<std::optional<Planned>> PlanTakeBack(index::TopicDefinition topic, DefinitionCounters& counters) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   absl::StatusOr<std::optional<Planned>> PlanTakeBack(index::GroupDefinition group, DefinitionCounters& counters) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
 
-  // Where topics are (offset_moves.cc).
+  // Which shards are drained (offset_drains.cc).
+  void LoadDrains() ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   bool IsDraining(const std::string& shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  void MarkDrain(const std::string& shard, bool drain, WithStatus done) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  // Takes the newer marks, and stores what the log lacks. A claimant's format version may be ahead of the state's.
+  void TakeDrains(const index::Drains& given, uint32_t format_version) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  void StoreDrains(uint32_t format_version, WithStatus done) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+
+  // Where topics are (offset_moves.cc).
   std::vector<std::string> ShardsInUse() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // Unavailable: there is none yet.
   absl::StatusOr<std::vector<std::string>> PlacesFor(const index::TopicDefinition& topic) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
@@ -354,10 +362,10 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
 
   struct PendingClaim {
     Term term;
-    bool draining = false;
     int on_their_way = 0;
   };
   absl::btree_map<std::string, PendingClaim> pending_claims_ ABSL_GUARDED_BY(common::kShardThread);
+  index::Drains drains_ ABSL_GUARDED_BY(common::kShardThread);  // the leader's, with those on their way
   // The version for which a shard has said so, by topic id and shard. Shards repeat it, so a new leader needs no copy.
   absl::btree_map<uint32_t, absl::btree_map<std::string, uint64_t>> known_to_readers_ ABSL_GUARDED_BY(common::kShardThread);
   absl::btree_map<std::string, ShardHolder> holders_ ABSL_GUARDED_BY(common::kShardThread);  // by shard; as heard since this replica leads

@@ -200,14 +200,20 @@ void OffsetCore::AutoCreateTopic(TopicDefinition topic, index::Done<TopicDefinit
 }
 
 void OffsetCore::MakeTopic(TopicDefinition topic, size_t max, index::Done<TopicDefinition> done) {
-  std::string object = absl::StrCat("t", topic.name), name = topic.name;
+  std::string object = absl::StrCat("t", topic.name);
+  // Until a shard has called, a restored service has no place for a topic, just like an empty one. Callers wait for that.
+  auto finish = [this, needs_place = topic.shards.empty(), answer = AnswerTopic(topic.name, std::move(done))](absl::Status status) mutable {
+    kShardThread.AssertHeld(env_.shard);
+    if (needs_place && holders_.empty() && !status.ok() && status == recovery_.CheckMayChange()) status = absl::UnavailableError(status.message());
+    std::move(answer)(std::move(status));
+  };
   Change(
       std::move(object),
       [this, topic = std::move(topic), max](DefinitionCounters& counters) {
         kShardThread.AssertHeld(env_.shard);
         return PlanEnsureTopic(topic, max, counters);
       },
-      AnswerTopic(std::move(name), std::move(done)));
+      std::move(finish));
 }
 
 PlanResult OffsetCore::PlanEnsureTopic(TopicDefinition topic, size_t max, DefinitionCounters& counters) {

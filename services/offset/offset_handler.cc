@@ -10,7 +10,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
 #include "services/common/encoding/history_bytes.h"
-#include "services/offset/drain_marks_convert.h"
 #include "services/offset/offset_convert.h"
 
 namespace fulmar::offset {
@@ -140,6 +139,7 @@ index::ShardLog LogOf(const Request& request) {
   log.position = {request.format().position()};
   ParseHistory(request.format().history(), log.history);
   log.of_store = index::DecodeSighting(request.format().sighting()).value_or(index::Sighting());
+  log.drains = FromProto(request.format().drains());
   return log;
 }
 
@@ -203,10 +203,7 @@ OffsetHandler::OffsetHandler(OffsetCore& core) : OffsetHandler(core, core) {
 
 void OffsetHandler::Claim(common::ServerCall* call, const v1::ClaimRequest* request) {
   auto* reply = new PartsReply<v1::ClaimResponse>(*call);
-  progress_.Claim(LogOf(*request), Term{request->term()}, [reply, drains = drains_, shard = request->shard()](absl::StatusOr<std::vector<QueueProgress>> progress) {
-    if (drains != nullptr && progress.ok()) drains->OnClaim(shard);
-    SendProgress(*reply, std::move(progress));
-  });
+  progress_.Claim(LogOf(*request), Term{request->term()}, [reply](absl::StatusOr<std::vector<QueueProgress>> progress) { SendProgress(*reply, std::move(progress)); });
 }
 
 void OffsetHandler::ReadGroupProgress(common::ServerCall* call, const v1::ReadGroupProgressRequest* request) {
@@ -230,7 +227,6 @@ void OffsetHandler::WriteProgress(common::UnaryCall* call, const v1::WriteProgre
 }
 
 void OffsetHandler::RenewClaim(common::UnaryCall* call, const v1::RenewClaimRequest* request, v1::RenewClaimResponse* response) {
-  if (drains_ != nullptr) drains_->OnClaim(request->shard());
   progress_.Renew(LogOf(*request), Term{request->term()},
                   {.leadership = request->leadership(),
                    .position = request->position(),
@@ -244,6 +240,7 @@ void OffsetHandler::RenewClaim(common::UnaryCall* call, const v1::RenewClaimRequ
                       response->set_term(mark->term.value);
                       response->set_history(EncodeHistory(mark->history));
                       response->mutable_shards()->Assign(mark->shards.begin(), mark->shards.end());
+                      *response->mutable_drains() = ToProto(mark->drains);
                     }
                     call->Finish(ToGrpc(mark.status(), call->context()));
                   });
@@ -261,16 +258,8 @@ void OffsetHandler::HasCaughtUp(common::UnaryCall* call, const v1::HasCaughtUpRe
 void OffsetHandler::EnsureTopic(common::UnaryCall* call, const v1::EnsureTopicRequest* request, v1::EnsureTopicResponse* response) {
   absl::StatusOr<TopicDefinition> topic = index::DecodeTopic(request->topic());
   if (!topic.ok()) return FinishWith(call)(BadRequest(topic.status()));
-  const bool names_shards = !topic->shards.empty();
-  auto place = [this, call, request, response, topic = *std::move(topic)](const absl::Status& doubt) {
-    if (doubt.ok() && request->automatic()) return definitions_.AutoCreateTopic(topic, FinishWithTopic(call, response));
-    if (doubt.ok()) return definitions_.EnsureTopic(topic, FinishWithTopic(call, response));
-    definitions_.GetTopic(topic.name, [doubt, finish = FinishWithTopic(call, response)](const absl::StatusOr<TopicDefinition>& found) {
-      finish(found.ok() ? found : doubt);
-    });
-  };
-  if (drains_ == nullptr || names_shards) return place(absl::OkStatus());
-  drains_->WhenKnown(std::move(place));
+  if (request->automatic()) return definitions_.AutoCreateTopic(*std::move(topic), FinishWithTopic(call, response));
+  definitions_.EnsureTopic(*std::move(topic), FinishWithTopic(call, response));
 }
 
 void OffsetHandler::UpdateTopic(common::UnaryCall* call, const v1::UpdateTopicRequest* request, v1::UpdateTopicResponse* response) {
@@ -296,15 +285,13 @@ void OffsetHandler::ReportHolder(common::UnaryCall* call, const v1::ReportHolder
 }
 
 void OffsetHandler::DrainShard(common::UnaryCall* call, const v1::DrainShardRequest* request, v1::DrainShardResponse*) {
-  if (drains_ != nullptr) return drains_->DrainShard(request->shard(), request->drain(), FinishWith(call));
   definitions_.DrainShard(request->shard(), request->drain(), FinishWith(call));
 }
 
 void OffsetHandler::ExchangeDrains(common::UnaryCall* call, const v1::DrainMarks* request, v1::DrainMarks* response) {
-  if (drains_ == nullptr) return FinishWith(call)(absl::UnimplementedError("this service keeps no drains"));
-  drains_->Exchange(MarksFrom(*request), [call, response](const DrainMarks& marks) {
-    *response = ToProto(marks);
-    FinishWith(call)(absl::OkStatus());
+  definitions_.ExchangeDrains(FromProto(*request), [call, response](const absl::StatusOr<index::Drains>& drains) {
+    if (drains.ok()) *response = ToProto(*drains);
+    FinishWith(call)(drains.status());
   });
 }
 

@@ -7,7 +7,6 @@
 #include "services/common/grpc/open_calls.h"
 #include "services/common/grpc/rpc_service.h"
 #include "services/index/ports.h"
-#include "services/offset/drain_memory.h"
 #include "services/offset/offset_core.h"
 
 namespace fulmar::offset {
@@ -21,8 +20,6 @@ class OffsetHandler final : public common::RpcService {
   explicit OffsetHandler(OffsetCore& core);
   // Ends the watches, which would keep a server from shutting down. Watchers come again when there is a server again.
   void Stop() { watches_->CancelAll(); }
-  // Before the server serves. `drains` outlives it.
-  void KeepDrainsIn(DrainMemory& drains) { drains_ = &drains; }
 
   void Claim(common::ServerCall* call, const v1::ClaimRequest* request);
   void ReadGroupProgress(common::ServerCall* call, const v1::ReadGroupProgressRequest* request);
@@ -59,7 +56,6 @@ class OffsetHandler final : public common::RpcService {
  private:
   index::ProgressStore& progress_;
   index::DefinitionStore& definitions_;
-  DrainMemory* drains_ = nullptr;
   const std::shared_ptr<common::OpenCalls> watches_ = std::make_shared<common::OpenCalls>();
 };
 

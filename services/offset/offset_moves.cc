@@ -76,11 +76,6 @@ absl::Status NoSuchTopic(uint32_t topic_id) { return errors::TopicNotFound(absl:
 
 // --- Where a topic may be.
 
-bool OffsetCore::IsDraining(const std::string& shard) const {
-  const auto pending = pending_claims_.find(shard);
-  return pending != pending_claims_.end() ? pending->second.draining : state_.IsDraining(shard);
-}
-
 std::vector<std::string> OffsetCore::ShardsInUse() const {
   std::vector<std::string> shards = state_.Shards();
   std::erase_if(shards, [this](const std::string& shard) {
@@ -277,9 +272,8 @@ absl::StatusOr<bool> OffsetCore::IsConsumed(const ClosedShard& closed, uint32_t 
 void OffsetCore::DrainShard(std::string shard, bool drain, index::DoneStatus done) {
   WhenLeading([this, shard = std::move(shard), drain, done = std::move(done)](absl::Status status) mutable {
     kShardThread.AssertHeld(env_.shard);
-    const std::optional<Term> claim = ProjectedClaim(shard);
     const std::vector<std::string> in_use = ShardsInUse();
-    if (status.ok() && !claim.has_value()) {
+    if (status.ok() && !ProjectedClaim(shard).has_value()) {
       status = absl::NotFoundError(absl::StrCat("there is no shard '", shard, "'; there are: ", absl::StrJoin(state_.Shards(), ", ")));
     }
     if (status.ok() && drain && in_use == std::vector<std::string>{shard}) {
@@ -287,19 +281,15 @@ void OffsetCore::DrainShard(std::string shard, bool drain, index::DoneStatus don
     }
     if (status.ok() && drain) status = CheckAllCanLeave(shard, state_.Topics());
     if (!status.ok()) return std::move(done)(std::move(status));
-    PassGate([this, record = ClaimRecord{shard, *claim, drain}, done = std::move(done)](absl::Status gate) mutable {
+    MarkDrain(shard, drain, [this, shard, drain, done = std::move(done)](absl::Status stored) mutable {
       kShardThread.AssertHeld(env_.shard);
-      if (!gate.ok()) return std::move(done)(std::move(gate));
-      AppendClaimRecord(record, [this, record, done = std::move(done)](absl::Status appended) mutable {
-        kShardThread.AssertHeld(env_.shard);
-        if (!appended.ok() || !record.draining) return std::move(done)(std::move(appended));
-        auto leaving = std::make_shared<Leaving>();
-        for (const TopicDefinition& topic : state_.Topics()) {
-          if (absl::c_linear_search(topic.shards, record.shard)) leaving->topics.push_back(topic.name);
-        }
-        leaving->done = std::move(done);
-        MoveSome(std::move(leaving));
-      });
+      if (!stored.ok() || !drain) return std::move(done)(std::move(stored));
+      auto leaving = std::make_shared<Leaving>();
+      for (const TopicDefinition& topic : state_.Topics()) {
+        if (absl::c_linear_search(topic.shards, shard)) leaving->topics.push_back(topic.name);
+      }
+      leaving->done = std::move(done);
+      MoveSome(std::move(leaving));
     });
   });
 }

@@ -125,6 +125,10 @@ absl::Status OffsetState::LoadOne(std::string_view key, std::string_view value) 
     }
     case index::kSubscriptionKind: return subscriptions_.LoadRow(stored);
     case 'v': return format_.LoadRow(stored);
+    case index::kDrainsKey[0]: {
+      FULMAR_ASSIGN_OR_RETURN(drains_, index::DecodeDrains(stored.body));
+      break;
+    }
     case kRecoveryKey[0]: {
       FULMAR_ASSIGN_OR_RETURN(recovery_, DecodeRecoveryRecord(stored.body));
       break;
@@ -300,6 +304,7 @@ std::optional<Term> OffsetState::ClaimOf(std::string_view shard) const {
 }
 
 bool OffsetState::IsDraining(std::string_view shard) const {
+  if (const auto mark = drains_.find(std::string(shard)); mark != drains_.end()) return mark->second.drained;
   const auto it = claims_.find(shard);
   return it != claims_.end() && it->second.value.draining;
 }
@@ -385,6 +390,11 @@ absl::Status OffsetState::ApplyRecord(const log::AppliedRecord& record) {
       return absl::OkStatus();
     }
     case RecordType::kClusterFormat: return ApplyFormat(body, record.position);
+    case RecordType::kDrains: {
+      FULMAR_ASSIGN_OR_RETURN(drains_, index::DecodeDrains(body));
+      batch_.Put(index::kDrainsKey, EncodeStored(record.position, body));
+      return absl::OkStatus();
+    }
     case RecordType::kRecovery: {
       FULMAR_ASSIGN_OR_RETURN(recovery_, DecodeRecoveryRecord(body));
       batch_.Put(kRecoveryKey, EncodeStored(record.position, body));

@@ -54,7 +54,7 @@ class OffsetState {
   // For work that is too long for the shard: a copy of the definitions as they are now, to be made on any thread. `kinds` are first bytes of the index's keys.
   // The copy reads progress from the index as it is later.
   using Copy = absl::AnyInvocable<absl::StatusOr<std::unique_ptr<const OffsetState>>() &&>;
-  static constexpr std::string_view kAllKinds = "RWgknstvx";
+  static constexpr std::string_view kAllKinds = "DRWgknstvx";
   Copy CopyOf(std::string_view kinds) const;
 
   // Applies one entry; calls `publish` for each change of a definition, in order, after the index has the entry.
@@ -98,6 +98,8 @@ class OffsetState {
   // The first log that had the name of a shard, if any has said which it is; whether this one ever had it (offset_claims.cc).
   std::optional<uint64_t> FirstLogOf(std::string_view shard) const;
   bool KnowsLog(const index::ShardLog& shard) const;
+  const index::Drains& drains() const { return drains_; }
+  // By its mark or, without one, by its claim.
   bool IsDraining(std::string_view shard) const;
   // Of one group in one topic, as that shard wrote it.
   absl::StatusOr<std::vector<index::QueueProgress>> ReadProgress(std::string_view shard, std::string_view group, uint32_t topic_id) const;
@@ -173,6 +175,7 @@ class OffsetState {
   absl::btree_map<std::string, Held<ShardClaim>> claims_;
   index::SubscriptionTable subscriptions_;
   index::StoredFormat format_;
+  index::Drains drains_;
   RecoveryRecord recovery_;
   std::map<std::string, index::Sighting> sightings_;
 };

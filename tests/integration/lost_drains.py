@@ -1,8 +1,11 @@
 """A drain outlives the data of the offset service."""
 
+import pathlib
 import shutil
+import time
 
 from harness import case, check, same, until
+from released_programs import released_folder
 from shards import MOVE_SECONDS, Shards
 
 
@@ -46,8 +49,10 @@ def shards_of_new_topics(shards, prefix):
 
 
 def restart_brokers(shards):
+    """Afterwards, only their logs have the drains."""
     for broker in shards.brokers.values():
         broker.stop()
+        (broker.data / "drained-shards").unlink()
         broker.launch()
 
 
@@ -81,8 +86,7 @@ def _(context):
     shards.brokers["a"].stop()
     lose_offset_data(context, shards, "copy")
     shards.offset.start()
-    for _ in range(2):  # for longer than a service waits that was not restored
-        shards.ctl("topic", "create", "early", status=5)
+    shards.ctl("topic", "create", "early", status=5)
     shards.brokers["a"].start()
 
     same(shards_of_new_topics(shards, "new"), {"a"}, "shards")
@@ -90,23 +94,99 @@ def _(context):
     same([one["body"] for one in shards.receive("ordered", "g", 1)], ["one"], "the moved topic stays moved")
 
 
-@case("lost drains: new topics wait while a restored offset service has a deleted topic on the removed shard")
+@case("lost drains: a topic that a restored offset service still has on the removed shard holds up no new one")
 def _(context):
     shards = Shards(context, "a", "b")
     shards.ctl("topic", "create", "deleted", "--shards", "b")
     context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
     shards.ctl("topic", "delete", "deleted", "--force")
     drain(shards, "b")
-    shards.brokers["b"].stop()
+    shards.brokers.pop("b").stop()
     lose_offset_data(context, shards, "copy")
+    restart_brokers(shards)
     shards.offset.start()
 
-    def refusal():
-        done = shards.registry.run_ctl("topic", "create", "new")
-        check(done.returncode != 0, "it must not be placed yet")
-        return done.stderr
-
-    until(lambda: "topic 'deleted' is still there" in refusal(), MOVE_SECONDS, "it says why")
-    give_up(shards, "b")
-    shards.offset.ctl("topic", "delete", "deleted", "--force")
     same(shards_of_new_topics(shards, "new"), {"a"}, "shards")
+    shards.ctl("topic", "delete", "deleted", "--force")
+
+
+@case("lost drains: an offset service from before a cancellation uses the shard again")
+def _(context):
+    shards = Shards(context, "a", "b")
+    drain(shards, "b")
+    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
+    shards.ctl("shard", "drain", "b", "--cancel")
+    await_marks(shards, "b in-use")
+    lose_offset_data(context, shards, "copy")
+    restart_brokers(shards)
+    shards.offset.start()
+
+    same(shards_of_new_topics(shards, "new"), {"a", "b"}, "shards")
+
+
+@case("lost drains: one that an earlier version has kept only in a broker's file enters the logs")
+def _(context):
+    shards = Shards(context, "a", "b", offset_flags=["--offset.first_format_version=3"])
+    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
+    shards.brokers.pop("b").stop()
+    broker = shards.brokers["a"]
+    broker.stop()
+    (broker.data / "drained-shards").write_text(f"damaged\nb drained {time.time_ns() // 1000}\n")
+    lose_offset_data(context, shards, "copy")
+    shards.offset.start()
+    broker.start()
+    same(shards_of_new_topics(shards, "first"), {"a"}, "shards")
+
+    lose_offset_data(context, shards, "copy")
+    restart_brokers(shards)
+    shards.offset.start()
+    same(shards_of_new_topics(shards, "second"), {"a"}, "shards without the file")
+
+
+def check_mixed(context, upgrade_first):
+    """The processes of one role are upgraded before the drain, and the others afterwards. In the end, all go back."""
+    new, old = context.bin, pathlib.Path(released_folder("b80f9d7"))
+    context.bin = old
+    shards = Shards(context, "a", "b")
+    shards.offset.listen = shards.offset.endpoint
+    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
+    programs = {"offset": old, "broker": old, upgrade_first: new}
+
+    def start(role, *servers):
+        context.bin = programs[role]
+        for server in servers:
+            server.start()
+
+    def stop(*servers):
+        for server in servers:
+            server.stop()
+
+    def check_restore(prefix):
+        stop(*shards.brokers.values())
+        lose_offset_data(context, shards, "copy")
+        start("offset", shards.offset)
+        start("broker", *shards.brokers.values())
+        same(shards_of_new_topics(shards, prefix), {"a"}, f"shards of the {prefix} cluster")
+
+    stop(shards.offset, *shards.brokers.values())
+    start("offset", shards.offset)
+    start("broker", *shards.brokers.values())
+    same(shards_of_new_topics(shards, "early"), {"a", "b"}, "shards before the drain")
+    drain(shards, "b")
+    shards.brokers.pop("b").stop()
+
+    check_restore("mixed")
+    programs.update(offset=new, broker=new)
+    check_restore("upgraded")
+    programs.update(offset=old, broker=old)
+    check_restore("older")
+
+
+@case("lost drains: one survives restores while the brokers are newer than the offset service of b80f9d7", older=True)
+def _(context):
+    check_mixed(context, "broker")
+
+
+@case("lost drains: one survives restores while the offset service is newer than the brokers of b80f9d7", older=True)
+def _(context):
+    check_mixed(context, "offset")

@@ -10,5 +10,5 @@ fulmar_test(accounts_model_test OPTIMISED
   DEPS fulmar_broker fulmar_offset fulmar_sim)
 
 fulmar_test(losses_model_test OPTIMISED
-  SRCS losses_model_test.cc restored_service_test.cc skipped_retries_test.cc volume.cc
+  SRCS losses_model_test.cc lost_drains_test.cc restored_service_test.cc skipped_retries_test.cc volume.cc
   DEPS fulmar_broker fulmar_offset fulmar_sim)

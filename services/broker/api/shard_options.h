@@ -9,6 +9,7 @@
 #include "absl/time/time.h"
 #include "services/broker/api/client_times.h"
 #include "services/index/definitions.h"
+#include "services/index/drains.h"
 #include "services/log/api/replicated_log.h"
 
 namespace fulmar::broker {
@@ -17,6 +18,7 @@ namespace fulmar::broker {
 struct ShardOptions {
   std::string name = "shard-0";  // the `broker.name` of routes; at most kMaxShardNameBytes
   log::LogOptions log;
+  index::Drains earlier_drains;  // what an earlier version has kept beside the log
 
   // Automatic creation.
   bool auto_create_topics = true;

@@ -81,9 +81,15 @@ struct ShardContext : private Lifetime {
     self.position = unchecked_from.value_or(state.changed());
     self.history = log->history();
     self.of_store = state.sighting();
+    self.drains = KnownDrains();
     return self;
   }
   Epoch epoch() const { return {log->history(), term}; }
+  index::Drains KnownDrains() const {
+    index::Drains drains = state.drains();
+    index::TakeNewer(options.earlier_drains, drains);
+    return drains;
+  }
 
   // Whether a handle was made since the progress was claimed.
   bool IsOwn(const ReceiptHandle& handle) const { return handle.term == term && !serials.IsBefore(handle.serial, claim_mark); }

@@ -130,6 +130,7 @@ void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
   const bool new_leader = seen_.leadership != 0 && seen_.leadership != mark->leadership;
   seen_ = *mark;
   LogShards();
+  LogDrains();
   LogSighting();
   context_.log->JoinCluster(seen_.history.cluster);
   if (!new_leader) return;
@@ -155,7 +156,18 @@ void ClaimKeeper::LogShards() {
                        log::Durability::kSync, log::AppendClass::kUser, [](const auto&) {});
 }
 
-// The same holds for this one.
+// The same holds for these.
+void ClaimKeeper::LogDrains() {
+  index::Drains drains = context_.KnownDrains();
+  index::TakeNewer(seen_.drains, drains);
+  if (drains == context_.state.drains()) return;
+  const bool has_record = context_.state.format_version() >= kFormatWithDrains;
+  context_.log->Append(
+      has_record ? log::RecordType::kDrains : log::RecordType::kProgressBatch,
+      has_record ? index::Encode(drains) : EncodeProgressBatch({index::Encode(index::DrainsNote(drains))}),
+      log::Durability::kSync, log::AppendClass::kUser, [](const auto&) {});
+}
+
 void ClaimKeeper::LogSighting() {
   index::Sighting sighting = context_.state.sighting();
   sighting.leadership = seen_.leadership;

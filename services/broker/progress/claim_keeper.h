@@ -15,8 +15,8 @@ namespace fulmar::broker {
 // Keeps the offset service and a shard that serves in agreement. Reminds the service of the definitions that the shard
 // has, should it have lost them; then says every two seconds that the shard lives, by which each learns whether the
 // other still is what it was. A service that has lost data changes no definition until all shards have reminded it. So
-// the shard also says when it has done that, and keeps the list of all shards and its sighting of the service in its
-// log.
+// the shard also says when it has done that, and keeps the list of all shards, their drains and its sighting of the
+// service in its log.
 class ClaimKeeper {
  public:
   struct Reactions {
@@ -52,6 +52,7 @@ class ClaimKeeper {
   void Renew();
   std::vector<std::string> LoggedShards() const;
   void LogShards();
+  void LogDrains();
   void LogSighting();
   void OnRenewed(const absl::StatusOr<index::StoreMark>& mark);
   std::vector<uint64_t> UnconfirmedDeletions() const;

@@ -10,6 +10,7 @@
 #include "services/broker/state/held_records.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/records.h"
+#include "services/index/drains.h"
 #include "services/index/sighting.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -18,6 +19,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   (void)DecodeChannelRows(body);
   (void)DecodeChannelRun(body);
   (void)fulmar::index::DecodeSighting(body);
+  (void)fulmar::index::DecodeDrains(body);
   (void)DecodeChannelCounter(body);
   (void)DecodeStoredPosition(body);
   (void)DecodeTopicCopy(body);

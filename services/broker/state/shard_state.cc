@@ -11,6 +11,7 @@
 #include "services/common/base/prefetch.h"
 #include "services/common/base/status.h"
 #include "services/common/threads/steps.h"
+#include "services/index/notes/log_notes.h"
 
 namespace fulmar::broker {
 namespace {
@@ -43,6 +44,7 @@ absl::Status ShardState::Load(ShardState* loaded) {
     FULMAR_ASSIGN_OR_RETURN(sighting_, index::DecodeSighting(stored.body));
     sighting_at_ = stored.position;
   }
+  FULMAR_RETURN_IF_ERROR(LoadDrains());
   dedup_.Load(applied_.position);
   FULMAR_RETURN_IF_ERROR(held_.Load());
   FULMAR_RETURN_IF_ERROR(keys_of_messages_.Load());
@@ -238,6 +240,7 @@ absl::Status ShardState::ApplyRecord(const log::AppliedRecord& record, Changes& 
     case log::RecordType::kShardFormat: return ApplyFormat(record, changes);
     case log::RecordType::kSubscriptionCopy: return ApplySubscription(record, changes);
     case log::RecordType::kSighting: return ApplySighting(record);
+    case log::RecordType::kDrains: return ApplyDrains(record);
     case log::RecordType::kChannelRows: return channels_.Apply(record.body.view(), record.position);
     default: return absl::DataLossError("this version does not know its type");
   }
@@ -547,6 +550,24 @@ absl::Status ShardState::ApplySighting(const log::AppliedRecord& record) {
   return absl::OkStatus();
 }
 
+absl::Status ShardState::LoadDrains() {
+  if (const std::optional<std::string> row = kv_.Get(index::kDrainsKey)) {
+    FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(*row));
+    FULMAR_ASSIGN_OR_RETURN(drains_, index::DecodeDrains(stored.body));
+    drains_at_ = stored.position;
+  } else if (const auto note = ReadLoggedProgress({index::kDrainsGroup, {0, 0}, "", 0}); note.ok()) {
+    drains_ = index::DrainsInNote(*note);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ShardState::ApplyDrains(const log::AppliedRecord& record) {
+  FULMAR_ASSIGN_OR_RETURN(drains_, index::DecodeDrains(record.body.view()));
+  drains_at_ = record.position;
+  batch_.Put(index::kDrainsKey, index::EncodeStored(record.position, record.body.view()));
+  return absl::OkStatus();
+}
+
 absl::Status ShardState::ApplyHandleKey(const log::AppliedRecord& record, Changes& changes) {
   FULMAR_ASSIGN_OR_RETURN(const HandleKey key, DecodeHandleKey(record.body.view()));
   keys_[key.id] = {key, record.position};
@@ -591,6 +612,7 @@ absl::Status ShardState::ApplyProgress(const log::AppliedRecord& record) {
     const auto known = logged_progress_.find(id);
     if (known != logged_progress_.end() && known->second.sequence > progress.sequence) continue;
     SetLogged(id, {progress.sequence, record.position});
+    if (progress.group == index::kDrainsGroup && !drains_at_) drains_ = index::DrainsInNote(progress);
     batch_.Put(KeyOf(id), index::EncodeStored(record.position, bytes));
   }
   return absl::OkStatus();
@@ -749,6 +771,7 @@ std::vector<std::pair<log::RecordType, std::string>> ShardState::SnapshotsBelow(
   if (at.tables_done == 0) {
     if (format_.LiesBelow(position)) add(log::RecordType::kShardFormat, index::EncodeFormatRecord(format_version()));
     if (sighting_.leadership != 0 && sighting_at_ < position) add(log::RecordType::kSighting, index::Encode(sighting_));
+    if (drains_at_ && *drains_at_ < position) add(log::RecordType::kDrains, index::Encode(drains_));
     for (const auto& [id, key] : keys_) {
       if (key.copy < position) add(log::RecordType::kHandleKey, EncodeHandleKey(key.key));
     }

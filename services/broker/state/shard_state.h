@@ -26,6 +26,7 @@
 #include "services/common/base/ids.h"
 #include "services/common/threads/long_work.h"
 #include "services/index/format_record.h"
+#include "services/index/drains.h"
 #include "services/index/sighting.h"
 #include "services/index/subscription_table.h"
 #include "services/index/definitions.h"
@@ -243,6 +244,7 @@ class ShardState {
   // What the log has stored of the offset service, and the position that the service is to store of the log.
   const index::Sighting& sighting() const { return sighting_; }
   LogPosition changed() const { return changed_; }
+  const index::Drains& drains() const { return drains_; }
 
   // Progress that a leader wrote into the log because the offset service was away.
   struct LoggedProgress {
@@ -340,6 +342,8 @@ class ShardState {
   absl::Status ApplySubscription(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyFormat(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplySighting(const log::AppliedRecord& record);
+  absl::Status LoadDrains();
+  absl::Status ApplyDrains(const log::AppliedRecord& record);
   absl::Status ApplyHandleKey(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyCounters(const log::AppliedRecord& record, Changes& changes);
   void LengthenRing(Queue& queue, int64_t now_ms);
@@ -377,6 +381,8 @@ class ShardState {
   index::StoredFormat format_;
   index::Sighting sighting_;
   LogPosition sighting_at_, changed_;
+  index::Drains drains_;                  // of the record or, while there is none, of the note
+  std::optional<LogPosition> drains_at_;  // of the record
   absl::btree_map<uint8_t, KeyCopy> keys_;
   common::GrowingMap<ProgressId, LoggedProgress> logged_progress_;
   absl::btree_set<std::pair<uint32_t, std::string>> logged_groups_;  // topic id and group of those rows

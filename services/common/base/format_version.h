@@ -16,6 +16,7 @@ inline constexpr uint32_t kFormatWithChannels = kFormatWithLastingFilters;
 inline constexpr uint32_t kFormatWithKindsOfReaders = 4;
 inline constexpr uint32_t kFormatWithChannelRuns = kFormatWithKindsOfReaders;  // and with numbers in channels
 inline constexpr uint32_t kFormatWithIdentities = kFormatWithKindsOfReaders;   // rosters and sightings
+inline constexpr uint32_t kFormatWithDrains = kFormatWithKindsOfReaders;
 inline constexpr uint32_t kNewestFormatVersion = kFormatWithKindsOfReaders;
 
 // Programs and logs from before format versions say 0.

@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "services/backup/generation.h"
 #include "services/backup/target.h"
+#include "services/fulmar/nodes/drains_file.h"
 #include "services/fulmar/nodes/nodes.h"
 #include "services/log/backup/log_copy.h"
 #include "services/tier/object_files.h"
@@ -75,9 +76,7 @@ absl::StatusOr<backup::Generation> ChooseGeneration(BackupPlace& place, std::opt
 // Says on standard error if no leader has confirmed that this log of the generation was all that there was.
 void WarnIfUnchecked(BackupPlace& place, const backup::Generation& generation, const DataPart& part);
 
-// Where a broker keeps the drains of all shards (roles/drain_notes.h).
-inline std::string DrainedShardsPath(const std::string& data) { return data + "/drained-shards"; }
-// Empty: there is no such file.
+// The text of DrainedShardsPath(). Empty: there is no such file.
 absl::StatusOr<std::string> ReadDrainedShards(common::Files& files, const std::string& data);
 // For the server's metric. It says on standard error if that fails.
 void TellServerOfBackup(common::Files& files, const std::string& log_dir, absl::Time time);

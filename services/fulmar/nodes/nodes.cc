@@ -7,6 +7,7 @@
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/fulmar/config/client_memory.h"
+#include "services/fulmar/nodes/drains_file.h"
 #include "services/index/rows/older_formats.h"
 #include "services/index/rows/keys.h"
 #include "services/log/format/begin_note.h"
@@ -246,6 +247,7 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
   broker::ShardOptions shard_options = ShardOptionsOf(options);
   // A start on a snapshot repeats a term, but must not repeat its serials. All starts lie within half a round, so that they can be compared.
   shard_options.serials_from = static_cast<uint32_t>(machine.random.Next() % (uint32_t{1} << 30));
+  shard_options.earlier_drains = ReadDrainsFile(machine.files, options.server.data);
   std::unique_ptr<BrokerNode> node(new BrokerNode(machine, options, shard_options.log.dir));
   if (!options.broker.tier_location.empty()) {
     FULMAR_RETURN_IF_ERROR(ShardTier::Check(options.broker));

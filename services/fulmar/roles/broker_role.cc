@@ -21,7 +21,6 @@
 #include "services/fulmar/roles/broker_parts.h"
 #include "services/fulmar/roles/classic_edge.h"
 #include "services/fulmar/roles/cluster_members.h"
-#include "services/fulmar/roles/drain_notes.h"
 #include "services/fulmar/roles/insight_services.h"
 #include "services/fulmar/roles/log_care.h"
 #include "services/fulmar/roles/lost_redrives.h"
@@ -127,7 +126,6 @@ absl::Status WithBroker(Process& process, MemberServices& cards, RunService run)
                        {process.server().loops(), messaging.telemetry(), streams, classic.clients()});
   offset::LedgerForwarder ledger(process.server().clients(), members.offset(), process.control());
   process.server().AddService(ledger);
-  DrainNotes drain_notes(process, members.offset());
   LostRedrives lost_redrives(process, stores);
   auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
   auto crowded = std::make_shared<CrowdedLeader>(
@@ -136,7 +134,6 @@ absl::Status WithBroker(Process& process, MemberServices& cards, RunService run)
       [&process] { return process.clock_error() != absl::ZeroDuration(); });
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members, broker->shard());
   const auto start = [&] {
-    drain_notes.Start();
     lost_redrives.Start(members.registries());
     broker->Start();
     broker->ShareShard(process.server().loops());

@@ -15,7 +15,6 @@
 #include "services/fulmar/roles/offset_watch.h"
 #include "services/fulmar/roles/replica_calls.h"
 #include "services/fulmar/roles/restored_replica.h"
-#include "services/log/backup/log_copy.h"
 #include "services/offset/ledger_handler.h"
 #include "services/offset/offset_handler.h"
 #include "services/replication/crowded_leader.h"
@@ -53,18 +52,13 @@ absl::Status WithOffsetService(Process& process, MemberServices& cards, RunServi
                           OffsetNode::Open(process.options(), process.machine(), link->replicas()));
   link->DeliverTo([&offset](log::ReplicaMessage message) { offset->core().Step(std::move(message)); },
                   [&offset] { return offset->core().format_version(); });
-  offset::DrainMemory drains(offset->core(), process.machine().clock, process.control());
   offset::OffsetHandler service(offset->core());
-  service.KeepDrainsIn(drains);
   offset::LedgerHandler ledger_service(offset->core());
   admin::ShardlessAdminView view({kOffsetLog, offset->core(), process.advertised()}, [&](auto done) {
     TellStatus(offset->core(), ReplicaRow(process, *link), std::move(done));
   });
   AdminServices admin(process, Role::kOffset, offset->core(), view, [&members] { return members.Known(); });
   ReplicaCalls replica_calls(process, members, admin.handler(), view, &offset->core());
-  admin.handler().DrainShardsBy([&drains](std::string shard, bool drain, index::DoneStatus done) {
-    drains.DrainShard(std::move(shard), drain, std::move(done));
-  });
   process.server().AddService(service);
   process.server().AddService(ledger_service);
   auto watch = std::make_shared<OffsetWatch>(
@@ -79,8 +73,6 @@ absl::Status WithOffsetService(Process& process, MemberServices& cards, RunServi
     members.NameClusterBy([&offset](uint64_t cluster) { offset->core().NameCluster(cluster); });
     members.Start(&offset->core());
     const std::string log_dir = DataDirs(process.options().server.data).offset_log;
-    const bool is_restored = process.machine().files.Exists(log::RestoredNotePath(log_dir)).value_or(true);
-    drains.Start(is_restored ? offset::DrainMemory::Log::kRestored : offset::DrainMemory::Log::kAsLeft);
     watch->Start();
     crowded->Start();
     CareForLog(process, *offset, log_dir, process.options().offset.log_scrub_interval, joiner);

@@ -8,6 +8,7 @@
 
 #include "absl/time/time.h"
 #include "services/common/base/ids.h"
+#include "services/index/drains.h"
 #include "services/index/progress.h"
 #include "services/index/rows/keys.h"
 
@@ -38,6 +39,11 @@ inline bool IsPausedInNote(uint64_t sequence) { return sequence % 2 == 1; }
 inline constexpr char kShardsGroup[] = "(shards)";
 QueueProgress ShardsNote(const std::vector<std::string>& shards);
 std::vector<std::string> ShardsInNote(const QueueProgress& note);
+
+// The drains, until format version 4 gives them a record.
+inline constexpr char kDrainsGroup[] = "(drains)";
+QueueProgress DrainsNote(const Drains& drains);
+Drains DrainsInNote(const QueueProgress& note);
 
 // The last term in which a restored log has heard what became of its names (broker/base/name_changes.h).
 inline constexpr char kNamesGroup[] = "(names)";

@@ -21,6 +21,7 @@
 //   'f'                                                       format of the index u32 | from version 2 on: the log's format version u32
 //   'v'                                                       stored: the record of that format version (index/format_record.h)
 //   'W' shard                                                 stored: Sighting; in a shard's index, that of the offset service, without a name
+//   'D'                                                       stored: Drains
 //   's' group 0 topic_id u32                                  stored: SubscriptionDefinition
 //   'q' topic_id u32 | queue u32 | offset u64                 queue entry: position u64 | length u32 | tag hash u32 | store time i64 ms
 //                                                             | id i64, only of a message that was held: its body lies where 'w' 'i' says
