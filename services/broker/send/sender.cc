@@ -436,8 +436,7 @@ void Sender::Append(ShardContext& context, Topic& topic, Queue& queue, std::stri
   Placed placed{.queue = queue.id.queue, .offset = queue.projected++};
   if (topic.definition.numbers_channels) {
     placed.number = context.state.GiveNumber(queue, *ParseMessageRecord(std::string_view(record)), placed.offset);
-    record.resize(record.size() + kChannelNumberBytes);
-    AddNumber(record.data(), record.size() - kChannelNumberBytes, placed.number);
+    AddNumber(record, placed.number);
   }
   PlaceMessage(record, queue.id.topic_id, placed.queue, placed.offset, NextStoreTime(context));
   ++topic.messages_in;

@@ -59,9 +59,7 @@ class LogOfChannels {
                                               .message_id = "id",
                                               .system = system,
                                               .group_hash = MessageGroupHash(channel)});
-    if (number == kNoNumber) return record;
-    record.resize(record.size() + kChannelNumberBytes);
-    AddNumber(record.data(), record.size() - kChannelNumberBytes, number);
+    if (number != kNoNumber) AddNumber(record, number);
     return record;
   }
   static std::string KeyOfPosition(const std::string& channel) {

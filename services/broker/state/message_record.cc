@@ -179,6 +179,11 @@ void AddDedupKey(std::string& record, std::string_view key) {
   record.append(key.substr(0, kDedupKeyBytes));
 }
 
+void AddNumber(std::string& record, int64_t number) {
+  record.resize(record.size() + kChannelNumberBytes);
+  AddNumber(record.data(), record.size() - kChannelNumberBytes, number);
+}
+
 void AddNumber(char* record, size_t bytes, int64_t number) {
   Store<uint16_t>(record, kFlagsAt, static_cast<uint16_t>(Load<uint16_t>({record, bytes}, kFlagsAt) | kHasNumber));
   Store<int64_t>(record, bytes, number);

@@ -66,6 +66,7 @@ void AddDedupKey(std::string& record, std::string_view key);
 // After all else, to a record of `bytes` that has room for kChannelNumberBytes more.
 inline constexpr size_t kChannelNumberBytes = sizeof(int64_t);
 void AddNumber(char* record, size_t bytes, int64_t number);
+void AddNumber(std::string& record, int64_t number);  // This form makes the room.
 // Of a record that ParseMessageRecord() has accepted.
 int64_t NumberOfRecord(std::string_view record);
 // Names a message group everywhere in the server, and chooses its queue. Never 0 for a name, 0 for "".
