@@ -139,7 +139,7 @@ bool LogImpl::AdmitSender(const ReplicaMessage& message) {
     SchedulePump();
   } else if (verdict == Verdict::kReplaced) {
     Fault(absl::DataLossError(absl::StrCat("replica ", options_.node_id, " of '", options_.shard_name, "' was started empty and filled again, while this folder was away. ",
-                                           "Switch this server off, or move its data folder away and give it an id that none has had")));
+                                           "Start it with its newer folder. If another machine has that, switch this server off, or give it an empty folder and an id that none has had")));
     SchedulePump();
   } else if (verdict == Verdict::kOtherLog) {
     FULMAR_LOG_EVERY(absl::Seconds(10), kError, "message_of_another_log", {{"shard", options_.shard_name}, {"replica", sender}, {"effect", "it is refused"}});

@@ -27,7 +27,6 @@ namespace {
 
 // Who has said nothing for so long is gone. Brokers speak every two seconds.
 constexpr absl::Duration kSilence = absl::Seconds(30);
-constexpr absl::Duration kMissedCalls = absl::Seconds(5);
 
 std::string Where(const std::string& address) { return address.empty() ? "an unknown address" : address; }
 
@@ -68,18 +67,13 @@ bool OffsetCore::IsSilent(const std::string& shard) const {
   return env_.clock.Steady() - (holder == holders_.end() ? leads_since_ : holder->second.heard) >= kMissedCalls;
 }
 
-bool OffsetCore::IsInPlace(const ShardLog& claimant) const {
-  const auto holder = holders_.find(claimant.name);
-  // Without an address it is in this very process (standalone): nobody else was here before.
-  if (holder == holders_.end()) return claimant.address.empty();
-  // Two processes cannot listen at one address: the claimant has taken its place, with other data.
-  return !claimant.address.empty() && claimant.address == holder->second.address;
-}
-
 bool OffsetCore::IsGone(const ShardLog& claimant) const {
   const auto holder = holders_.find(claimant.name);
-  const absl::Duration heard = holder == holders_.end() ? leads_since_ : holder->second.heard;
-  return env_.clock.Steady() - heard >= kSilence || IsInPlace(claimant);
+  // Without an address it is in this very process (standalone): nobody else was here before.
+  if (holder == holders_.end()) return claimant.address.empty() || env_.clock.Steady() - leads_since_ >= kSilence;
+  if (env_.clock.Steady() - holder->second.heard >= kSilence) return true;
+  // Two processes cannot listen at one address: the claimant has taken its place, with other data.
+  return !claimant.address.empty() && claimant.address == holder->second.address;
 }
 
 absl::Status OffsetCore::CheckName(const ShardLog& claimant, Term term) const {
@@ -139,8 +133,8 @@ void OffsetCore::Claim(ShardLog shard, Term term, index::Done<std::vector<QueueP
 
 void OffsetCore::AppendClaim(ShardLog shard, Term term, index::Done<std::vector<QueueProgress>> done) {
   absl::Status refused = recovery_.AdmitCaller(shard, term, log_->history());
+  if (refused.ok()) refused = recovery_.AdmitClaimant(shard, term, log_->history());
   if (refused.ok()) refused = CheckName(shard, term);
-  if (refused.ok()) refused = recovery_.AdmitClaimant(shard, log_->history(), IsInPlace(shard));
   if (!refused.ok()) {
     ++counts_.fenced;
     return std::move(done)(std::move(refused));

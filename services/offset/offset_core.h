@@ -210,10 +210,9 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   std::optional<Term> ProjectedClaim(const std::string& rows) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // True once all shards of the topic have said that readers know its queues.
   bool CountReadersKnow(const index::TopicDefinition& topic, const std::string& shard) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  static constexpr absl::Duration kMissedCalls = absl::Seconds(5);
   // Whether the shard's leader has missed several of its calls.
   bool IsSilent(const std::string& shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
-  // Whether the claimant runs where the shard was.
-  bool IsInPlace(const index::ShardLog& claimant) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   // Whether nobody but the claimant can have the shard now.
   bool IsGone(const index::ShardLog& claimant) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   absl::Status CheckName(const index::ShardLog& claimant, Term term) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);

@@ -90,12 +90,14 @@ void OffsetCore::RemindSome(std::shared_ptr<Reminder> reminder) {
 void OffsetCore::AcceptLoss(std::string log, index::DoneStatus done) {
   WhenLeading([this, log = std::move(log), done = std::move(done)](absl::Status status) mutable {
     kShardThread.AssertHeld(env_.shard);
+    // A shard that is let in will report, so the service must go on waiting for it.
+    if (status.ok() && recovery_.Overrule(log, kMissedCalls) && log != options_.log.shard_name)
+      return std::move(done)(absl::OkStatus());
     const RecoveryRecord before = recovery_.record();
     if (status.ok()) status = recovery_.Accept(log);
     if (!status.ok()) return std::move(done)(std::move(status));
     if (state_.ClaimOf(log).has_value() && IsSilent(log)) recovery_.GiveUp(log);
-    if (state_.ClaimOf(log).has_value() && !before.given_up.contains(log) && recovery_.record() == before &&
-        !recovery_.IsRefused(log)) {
+    if (state_.ClaimOf(log).has_value() && !before.given_up.contains(log) && recovery_.record() == before) {
       return std::move(done)(absl::FailedPreconditionError(absl::StrCat(
           "nothing was changed: shard '", log,
           "' has no loss to accept, and has answered lately. If it has just stopped for good, try again shortly")));

@@ -55,7 +55,15 @@ Recovery::Claimant Recovery::KindOf(const index::ShardLog& shard) const {
 bool Recovery::IsOverruled(const std::string& log, uint64_t history) {
   Refusal& refusal = refusals_[log];
   if (refusal.history != history) refusal = {history};
+  refusal.heard = clock_.Steady();
   return refusal.is_overruled;
+}
+
+bool Recovery::Overrule(const std::string& log, absl::Duration lately) {
+  const auto refusal = refusals_.find(log);
+  if (refusal == refusals_.end() || clock_.Steady() - refusal->second.heard >= lately) return false;
+  if (!std::exchange(refusal->second.is_overruled, true)) FULMAR_LOG(kWarn, "refusal_overruled", {{"log", log}});
+  return true;
 }
 
 absl::Status Recovery::AdmitCaller(const index::ShardLog& shard, Term term, const History& own) {
@@ -72,19 +80,40 @@ absl::Status Recovery::AdmitCaller(const index::ShardLog& shard, Term term, cons
                    own_name_, "`"));
 }
 
-absl::Status Recovery::AdmitClaimant(const index::ShardLog& shard, const History& own, bool is_in_place) {
+// A service that has started empty has a new cluster, which its shards take only when they are back. It has nothing
+// that a stranger could harm until the first one is, and that one names the others.
+bool Recovery::IsStranger(const index::ShardLog& shard, const History& own) const {
+  const OffsetState::Sizes sizes = state_.GetSizes();
+  if (!AreOfTwoClusters(shard.history, own) || sizes.topics + sizes.groups == 0) return false;
+  if (state_.FirstLogOf(shard.name).has_value()) return !state_.KnowsLog(shard);
+  return !record_.awaited.contains(shard.name) && !record_.given_up.contains(shard.name) &&
+         !state_.IsDraining(shard.name);
+}
+
+// If both logs were restored twice, neither has seen the first restore of the other. But a log that comes fresh from a
+// restore has no sighting from its new history yet.
+bool Recovery::GoesBack(const index::ShardLog& shard, Term term, const History& own) const {
   const index::Sighting* const last = LastSeen(shard.name);
-  const bool goes_back = last != nullptr && last->HasReplaced(shard.history);
-  // A service that is recovering may have an older cluster than its shards.
-  const bool is_stranger = !is_in_place && !record_.awaited.contains(shard.name) && !state_.KnowsLog(shard) &&
-                           AreOfTwoClusters(shard.history, own);
-  if (!goes_back && !is_stranger) refusals_.erase(shard.name);
-  if ((!goes_back && !is_stranger) || IsOverruled(shard.name, shard.history.id)) return absl::OkStatus();
+  if (last == nullptr) return false;
+  const bool is_other = last->log == shard.log && last->history.id != 0 && shard.history.id != 0 &&
+                        last->history.id != shard.history.id && !IsParentOf(last->history, shard.history);
+  const bool both_have_served =
+      shard.of_store.leadership != 0 && HasSeenLately(shard, term) && !IsBeforeRestore(last->noted_in, {own, term_});
+  return last->HasReplaced(shard.history) || (is_other && both_have_served);
+}
+
+absl::Status Recovery::AdmitClaimant(const index::ShardLog& shard, Term term, const History& own) {
+  const bool is_stranger = IsStranger(shard, own);
+  if (!is_stranger && !GoesBack(shard, term, own)) {
+    refusals_.erase(shard.name);
+    return absl::OkStatus();
+  }
+  if (IsOverruled(shard.name, shard.history.id)) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
-      "this log of '", shard.name, "' ",
-      goes_back ? "is from before the shard was restored or recovered" : "belongs to another cluster",
-      ". Stop it, and start the replicas that had the shard last. To give up their messages and go on with this log, "
-      "run `fulmarctl shard accept-loss ",
+      "either this log of '", shard.name, "' or the offset service has a data folder ",
+      is_stranger ? "of another cluster" : "that a restore or recovery has replaced",
+      ". Start it with the right one. To go on with these two and give up what the right one has, run `fulmarctl "
+      "shard accept-loss ",
       shard.name, "`"));
 }
 
@@ -115,6 +144,7 @@ void Recovery::OnCall(const index::ShardLog& shard, Term term) {
   last.position = IsSameLeader(last, shard, term) ? std::max(position, last.position) : position;
   last.log = shard.log;
   last.leadership = shard.leadership;
+  last.noted_in = term_;
   last.See({shard.history, term});
   last_calls_[shard.name] = std::move(last);
 }
@@ -147,11 +177,10 @@ void Recovery::OnOwnLoss() {
 }
 
 absl::Status Recovery::Accept(const std::string& log) {
-  if (const auto refusal = refusals_.find(log); refusal != refusals_.end()) refusal->second.is_overruled = true;
   const bool was_lost = record_.losses.erase(log) > 0;
   const bool was_awaited = record_.awaited.erase(log) > 0;
   if (was_awaited) GiveUp(log);
-  if (was_lost || was_awaited || IsRefused(log)) FULMAR_LOG(kWarn, "loss_accepted", {{"log", log}});
+  if (was_lost || was_awaited) FULMAR_LOG(kWarn, "loss_accepted", {{"log", log}});
   EndIfNobodyIsAwaited();
   if (log == own_name_ || state_.ClaimOf(log).has_value() || record_.given_up.contains(log)) return absl::OkStatus();
   return absl::NotFoundError(absl::StrCat("there is no shard '", log, "'; expected '", own_name_,

@@ -23,7 +23,7 @@ namespace fulmar::offset {
 // 1. A service that has lost data is *recovering*. It takes definitions back from the shards, but changes none until
 //    every shard has reported or was given up. So it never builds on a version that a shard has a newer one of.
 // 2. A log that has lost acknowledged data is listed until an operator restores it or accepts the loss.
-// 3. No log goes back behind a restore or recovery, and no shard is replaced by one of another cluster, until an
+// 3. No log goes back behind a restore or recovery, and no shard of another cluster is taken in, until an
 //    operator accepts that loss.
 //
 //   kSettled ──an unknown shard with data──► kInDoubt ──a sign of loss──► kRecovering
@@ -46,10 +46,10 @@ class Recovery {
 
   // Before any call of a shard. Errors: Unavailable (it has seen a history that has replaced the service's `own`).
   absl::Status AdmitCaller(const index::ShardLog& shard, Term term, const History& own);
-  // Before a claim that nothing else refuses. `is_in_place`: it comes from where the shard was.
-  // Errors: FailedPrecondition.
-  absl::Status AdmitClaimant(const index::ShardLog& shard, const History& own, bool is_in_place);
-  bool IsRefused(const std::string& log) const { return refusals_.contains(log); }
+  // Before a claim. Errors: FailedPrecondition.
+  absl::Status AdmitClaimant(const index::ShardLog& shard, Term term, const History& own);
+  // Lets a log pass that was refused in the last `lately`. Returns false if there is none.
+  bool Overrule(const std::string& log, absl::Duration lately);
 
   // The claim is accepted, and the state does not have it yet.
   void OnClaim(const index::ShardLog& shard, Term term, const History& own, uint64_t own_leadership);
@@ -62,7 +62,7 @@ class Recovery {
   // A shard knows something that this service had stored.
   void OnOwnLoss();
 
-  // Ends the loss of this log, the wait for it, and its refusal. It may be repeated. Errors: NotFound.
+  // Ends the loss of this log, and the wait for it. It may be repeated. Errors: NotFound.
   absl::Status Accept(const std::string& log);
   // Nothing waits for this shard until it is back.
   void GiveUp(const std::string& shard) { record_.given_up.insert(shard); }
@@ -80,10 +80,13 @@ class Recovery {
   struct Refusal {
     uint64_t history = 0;  // of the shard that was refused, or that which has replaced the service's
     bool is_overruled = false;
+    absl::Duration heard = {};  // by the steady clock
   };
 
   // Notes the refusal, and returns whether an operator has accepted just this one.
   bool IsOverruled(const std::string& log, uint64_t history);
+  bool IsStranger(const index::ShardLog& shard, const History& own) const;
+  bool GoesBack(const index::ShardLog& shard, Term term, const History& own) const;
   const index::Sighting* LastSeen(const std::string& shard) const;
   Claimant KindOf(const index::ShardLog& shard) const;
   // The phase becomes at least `phase`, unless nobody is awaited.

@@ -298,7 +298,7 @@ TEST_F(RecoveryTest, NoShardGoesBackBehindARestoreUntilTheOperatorAcceptsThat) {
   node_.scheduler().RunFor(absl::Minutes(1));
 
   EXPECT_THAT(std::string(node_.Claim(elder, kRestored + 3).status().message()), HasSubstr("accept-loss b"));
-  EXPECT_THAT(std::string(node_.Claim(parent, 5).status().message()), HasSubstr("before the shard was restored"));
+  EXPECT_THAT(std::string(node_.Claim(parent, 5).status().message()), HasSubstr("has replaced"));
 
   ASSERT_TRUE(node_.AcceptLoss("b").ok());
   Report(parent, 5);
@@ -317,19 +317,52 @@ TEST_F(RecoveryTest, AShardMayComeBackAfterItWasStartedEmpty) {
   EXPECT_THAT(node_.Status().losses, IsEmpty());
 }
 
-TEST_F(RecoveryTest, AShardOfAnotherClusterNeverTakesTheNameOfASilentOne) {
+TEST_F(RecoveryTest, AShardThatHasServedInAHistoryWhichTheServiceNeverSawIsNoRestore) {
   StartCluster();
-  node_.scheduler().RunFor(absl::Seconds(1));
+  const index::ShardLog present = OfHistory(LedBy(b_, 1, 200), 12, 10);
+  index::ShardLog stale = OfHistory(LedBy(b_, 2, 800), 11, 10);
+  stale.of_store = {.leadership = 7, .term = {1}, .noted_in = {kRestored + 1}};
+  Report(present, kRestored + 1);
+  Restart();
+
+  EXPECT_THAT(std::string(node_.Claim(stale, kRestored + 2).status().message()), HasSubstr("has replaced"));
+
+  Report(present, kRestored + 3);
+  EXPECT_THAT(node_.Status().losses, IsEmpty());
+}
+
+TEST_F(RecoveryTest, AShardOfAnotherClusterIsRefusedWhateverItsNameAndAddress) {
+  StartCluster();
   node_.core().NameCluster(1);
+  node_.scheduler().RunFor(absl::Seconds(1));
+  Recover();
   node_.scheduler().RunFor(absl::Minutes(1));
-  index::ShardLog stranger = OfHistory(LogOf("b", 0xf), 30);
-  stranger.address = "elsewhere:8081";
-  stranger.history.cluster = 2;
 
-  EXPECT_THAT(std::string(node_.Claim(stranger, 9).status().message()), HasSubstr("another cluster"));
+  for (const char* const name : {"b", "unknown"}) {
+    index::ShardLog stranger = OfHistory(LogOf(name, 0xf), 30);
+    stranger.history.cluster = 2;
+    EXPECT_THAT(std::string(node_.Claim(stranger, 9).status().message()), HasSubstr("another cluster"));
 
+    ASSERT_TRUE(node_.AcceptLoss(name).ok());
+    EXPECT_THAT(node_.Status().awaited_shards, testing::Contains("b"));
+    EXPECT_TRUE(node_.Claim(stranger, 9).ok());
+  }
+}
+
+TEST_F(RecoveryTest, AnEmptyServiceTakesTheShardsOfItsFormerClusterBack) {
+  const auto of_former_cluster = [](index::ShardLog log) {
+    log.history = {.cluster = 2, .id = log.log};
+    return log;
+  };
+  Report(Empty(LogOf("new", 0xe)), 1);
+  node_.core().NameCluster(1);
+  node_.scheduler().RunFor(absl::Seconds(1));
+
+  Report(of_former_cluster(a_), 2, {"b"});
   ASSERT_TRUE(node_.AcceptLoss("b").ok());
-  EXPECT_TRUE(node_.Claim(stranger, 9).ok());
+  ASSERT_TRUE(node_.EnsureTopic("t").ok());
+
+  EXPECT_TRUE(node_.Claim(of_former_cluster(b_), 2).ok());
 }
 
 TEST_F(RecoveryTest, AServiceFromBeforeItsRestoreServesNoShardUntilTheOperatorAcceptsThat) {

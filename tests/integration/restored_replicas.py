@@ -7,6 +7,7 @@ import time
 from cluster_status import CONFLICT, DEGRADED
 from exit_codes import await_problem
 from harness import case, check, same, until
+from released_peers import history_in
 from replicas import FILL_SECONDS, Cluster
 from storage import HEADER_BYTES, flip, segments
 
@@ -23,6 +24,12 @@ def restore(context, server, *flags):
     server.stop(signal.SIGKILL)
     shutil.rmtree(server.data)
     context.fulmar("restore", "--from", "backup", "--data", server.data)
+
+
+def has_cluster(context, server):
+    target = context.dir / f"backup-of-{server.data.name}"
+    context.fulmar("backup", "--data", server.data, "--to", target)
+    return int(history_in(target)["broker"]["cluster"], 16) != 0
 
 
 def await_well(cluster):
@@ -101,6 +108,36 @@ for each, name in (("broker", "shard-0"), ("offset", "offset")):
         cluster.ctl("shard", "accept-loss", log)
         await_well(cluster)
         same(set(cluster.receive("g", len(sent))), sent, "messages")
+
+
+@case("restored replicas: a broker on the folder of another cluster is refused, and neither cluster is harmed")
+def _(context):
+    ours, theirs = Cluster(context, offsets=1, brokers=1), Cluster(context, offsets=1, brokers=1)
+    ours.ctl("topic", "create", "t", "--queues", 1)
+    theirs.ctl("topic", "create", "t", "--queues", 1)
+    theirs.ctl("topic", "create", "only-theirs")
+    sent = {ours: ours.send(2, "ours"), theirs: theirs.send(2, "theirs")}
+    brokers = [ours.brokers[0], theirs.brokers[0]]
+    for broker in brokers:
+        until(lambda one=broker: has_cluster(context, one), FILL_SECONDS, "the shard has stored its cluster")
+
+    def swap_folders():
+        for broker in brokers:
+            broker.stop()
+        first = brokers[0].data.rename(context.dir / "swapped")
+        brokers[1].data.rename(brokers[0].data)
+        first.rename(brokers[1].data)
+        for broker in brokers:
+            broker.launch()
+
+    swap_folders()
+    until(lambda: "of another cluster" in ours.registry.run_ctl("cluster", "status").stdout, FILL_SECONDS, "the cause")
+    swap_folders()
+
+    for cluster, bodies in sent.items():
+        await_well(cluster)
+        same(set(cluster.receive("g", len(bodies))), bodies, "messages")
+    check("only-theirs" not in ours.ctl("topic", "list"), "our topics")
 
 
 @case("restored replicas: one gives way to an intact majority that starts just after it")

@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/broker/api/audits.h"
@@ -349,8 +350,8 @@ class LossesRun {
     starts_empty ? Tell("start the service empty") : Tell("restore the service from ", backup);
     const Volume had = RestartService(starts_empty ? Volume() : service_backups_[backup], As::kRestored);
     replaced_service_ = starts_empty || service_was_lost_ ? Volume() : had;
-    replaced_shards_ = {};
     ++losses_of_service_;
+    has_had_two_clusters_ |= starts_empty;
     service_was_emptied_ = starts_empty;
     service_was_lost_ = true;
     stay_done_.clear();
@@ -455,11 +456,13 @@ class LossesRun {
   void StartOnForeignFolder(size_t shard) {
     if (!HasHistories()) return;
     Settle();
+    if (std::ranges::none_of(kNames, [this](const char* name) { return GetGroup(name).ok(); })) return;
     Tell("start shard ", shard, " of another cluster");
     GrowingCluster foreign(cluster_.random().Next(), Options());
     while (foreign.size() <= shard) foreign.AddShard();
     foreign.Pass(absl::Seconds(5));
-    CheckIsRefused(shard, TakeSnapshot(foreign.files(shard), foreign.log_dir()), "elsewhere", "a stranger serves");
+    const std::string address = Below(2) == 0 ? "elsewhere" : GrowingCluster::NameOf(shard);
+    CheckIsRefused(shard, TakeSnapshot(foreign.files(shard), foreign.log_dir()), address, "a stranger serves");
   }
 
   void StartServiceOnReplacedFolder() {
@@ -515,6 +518,18 @@ class LossesRun {
     }
   }
 
+  // The service was restored from before it started empty, and a shard has started empty since that backup too.
+  void AcceptShardsOfLaterCluster() {
+    for (size_t shard = 0; shard < kShards; ++shard) {
+      const auto status =
+          cluster_.Ask<absl::StatusOr<broker::ShardStatus>>([&](auto done) { cluster_.shard(shard).Status(done); });
+      if (!absl::StrContains(status->health.message(), "another cluster")) continue;
+      if (!service_was_lost_ || !has_had_two_clusters_ || losses_[shard] == 0)
+        Fail("shard ", shard, " is taken for a stranger");
+      FULMAR_CHECK(cluster_.service().AcceptLoss(GrowingCluster::NameOf(shard)).ok());
+    }
+  }
+
   // Everything runs and is connected, long enough for all to be said.
   void Settle() {
     Tell("settle");
@@ -522,7 +537,10 @@ class LossesRun {
       if (is_cut_[shard]) CutOrHeal(shard);
       if (!cluster_.runs(shard)) StopOrStart(shard);
     }
-    cluster_.Pass(absl::Seconds(35));
+    for (int looks = 0; looks < 7; ++looks) {
+      cluster_.Pass(absl::Seconds(5));
+      AcceptShardsOfLaterCluster();
+    }
     cluster_.offsets().NameCluster(cluster_.random().Next());  // as the directory of members does
     cluster_.Pass(absl::Seconds(5));
     for (size_t shard = 0; shard < kShards; ++shard) {
@@ -640,6 +658,7 @@ class LossesRun {
   std::array<Volume, kShards> replaced_shards_;
   std::array<int, kShards> losses_{};
   int losses_of_service_ = 0;
+  bool has_had_two_clusters_ = false;
 
   std::map<Key, Life> lives_;
   // Both have the id of a group and a body. Only a loss of data may bring those of the second again.
