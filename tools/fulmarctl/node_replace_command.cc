@@ -152,6 +152,12 @@ class NodeReplacement {
     }
     if (!knows_old && has_spare)
       return NotOnNode(absl::StrCat("no process of this cluster is at ", machines_.old_node));
+    // Without a leader, the status may lack the replica that a new one is to replace.
+    for (const admin::v1::ServiceStatus& process : status.services()) {
+      if (!is_new(process) || !IsSpare(status, process) || HasLeader(status, process.log())) continue;
+      return absl::NotFoundError(absl::StrCat("no leader can take in ", admin::NameOf(process),
+                                              ", so nothing was changed; `fulmarctl cluster status` says what to do"));
+    }
     return absl::OkStatus();
   }
 
