@@ -1,4 +1,4 @@
-// Goal: a restore of the offset service under a running shard neither repeats nor skips messages later.
+// Goal: a shard whose offset service was restored, or has gone on without it, neither repeats nor skips messages.
 // Method: the shortest forms of what the model of losses has found.
 #include <gtest/gtest.h>
 
@@ -52,7 +52,7 @@ class RestoredServiceTest : public testing::Test {
     ASSERT_TRUE(cluster_.Ask<Sent>([&](auto done) { cluster_.shard(0).Send(std::move(command), done); }).ok());
   }
   // Returns how many messages the group "g" has got.
-  size_t Consume() {
+  size_t Consume(absl::Duration pause = absl::Seconds(40)) {
     const broker::ReceiveCommand command{
         .client = client_, .topic = "t", .group = "g", .max_messages = 32, .invisible_duration = absl::Seconds(10)};
     using Got = absl::StatusOr<std::vector<broker::Delivered>>;
@@ -62,7 +62,7 @@ class RestoredServiceTest : public testing::Test {
     for (const broker::Delivered& message : *got) ack.entries.push_back({message.receipt_handle, ""});
     using Acked = absl::StatusOr<std::vector<absl::Status>>;
     if (!got->empty()) cluster_.Ask<Acked>([&](auto done) { cluster_.shard(0).Ack(ack, done); }).IgnoreError();
-    Pass();
+    cluster_.Pass(pause);
     return got->size();
   }
 
@@ -110,6 +110,26 @@ TEST_F(RestoredServiceTest, AGroupThatComesBackGetsNoProgressOfAYoungerNamesake)
   link_.Connect(&cluster_.offsets());
   Pass();
 
+  EXPECT_EQ(Consume(), 1U);
+}
+
+TEST_F(RestoredServiceTest, WhatWasAcknowledgedJustBeforeAStopAndADeletionDoesNotComeAgain) {
+  using index::DeletedRef;
+  Send();
+  ASSERT_EQ(Consume(absl::Milliseconds(200)), 1U);
+  cluster_.Kill(0);
+  ASSERT_TRUE(cluster_.service().DeleteTopic("t").ok());
+  ASSERT_TRUE(cluster_.service().DeleteGroup("g").ok());
+  cluster_.Launch(0);
+  Pass();
+
+  for (const DeletedRef& what : {DeletedRef{DeletedRef::kTopic, "t"}, DeletedRef{DeletedRef::kGroup, "g"}}) {
+    const auto undelete = [&](auto done) { cluster_.offsets().Undelete({what}, done); };
+    ASSERT_EQ(cluster_.Ask<absl::Status>(undelete), absl::OkStatus());
+  }
+  Pass();
+
+  Send();
   EXPECT_EQ(Consume(), 1U);
 }
 

@@ -30,7 +30,8 @@ class ClaimedPlaces {
     for (; sorted_ < claimed_.size(); ++sorted_) {
       if (budget.spent()) return false;
       common::CountVisits(2);
-      const index::QueueProgress& copy = claimed_[sorted_];
+      index::QueueProgress& copy = claimed_[sorted_];
+      UseOwnName(context.state, copy);
       // The copies of a group's place follow each other, and IsNews() says the same of them all.
       if (sorted_ == 0 || !IsOfSamePlace(claimed_[sorted_ - 1], copy)) {
         if (TopicReaders::IsNews(context.state, copy)) for_readers_.push_back(copy);
@@ -81,6 +82,12 @@ class ClaimedPlaces {
     for (const size_t at : place->second) copies.push_back(std::move(claimed_[at]));
     adopt(place->first, std::move(copies));
     return places_.erase(place);
+  }
+  // The service may have deleted or renamed the group while this shard was away. Its place must not begin anew.
+  static void UseOwnName(ShardState& state, index::QueueProgress& copy) {
+    const Group* const group = copy.group_id == 0 ? nullptr : state.FindStoredGroup(copy.group_id);
+    if (group != nullptr && group->definition.name != copy.group && state.FindStoredGroup(copy.group) == nullptr)
+      copy.group = group->definition.name;
   }
   static bool IsOfSamePlace(const index::QueueProgress& one, const index::QueueProgress& other) {
     return one.topic_id == other.topic_id && one.group == other.group && one.instance == other.instance &&
