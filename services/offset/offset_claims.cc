@@ -90,7 +90,7 @@ absl::Status OffsetCore::CheckName(const ShardLog& claimant, Term term) const {
                      absl::FormatDuration(kSilence)));
   }
   const std::optional<Term> claim = ProjectedClaim(RowsOf(claimant));
-  if (claim && !CanReach(*claim, term)) {  // Such a mistake would shut the shard out.
+  if (claim.value_or(Term()) != Term() && !CanReach(*claim, term)) {  // Such a mistake would shut the shard out.
     return absl::FailedPreconditionError(absl::StrCat("shard '", claimant.name, "' is claimed by term ", claim->value,
                                                       "; its log cannot have come to term ", term.value, " since"));
   }

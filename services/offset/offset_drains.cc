@@ -35,7 +35,7 @@ void OffsetCore::TakeDrains(const index::Drains& given, uint32_t format_version)
   index::TakeNewer(given, drains_);
   const auto is_in_claim = [this](const auto& mark) {
     kShardThread.AssertHeld(env_.shard);
-    return !state_.ClaimOf(mark.first).has_value() || state_.IsDraining(mark.first) == mark.second.drained;
+    return state_.IsDraining(mark.first) == mark.second.drained;
   };
   format_version = std::max(format_version, state_.format_version());
   if (format_version >= kFormatWithDrains ? drains_ != state_.drains() : !std::ranges::all_of(drains_, is_in_claim))
@@ -51,8 +51,9 @@ void OffsetCore::StoreDrains(uint32_t format_version, WithStatus done) {
     DefinitionCounters counters = state_.counters();
     for (const auto& [shard, mark] : drains_) {
       counters.version = std::max(counters.version, mark.version);
-      if (const std::optional<Term> claim = ProjectedClaim(shard))
-        AppendClaimRecord({shard, *claim, mark.drained}, [](const absl::Status&) {});
+      // A drained shard that has not called this log yet gets a claim without a term.
+      if (const std::optional<Term> claim = ProjectedClaim(shard); claim || mark.drained)
+        AppendClaimRecord({shard, claim.value_or(Term()), mark.drained}, [](const absl::Status&) {});
     }
     Append(log::RecordType::kDefinitionCounters, Encode(counters), std::move(done));
   });
