@@ -6,6 +6,7 @@ import time
 
 from changing_members import LOGS, SECONDS, Machines, Peer
 from harness import case, check, same, until
+from released_peers import history_in
 from s3_imitations import Bucket
 from shards import Shards
 
@@ -153,6 +154,16 @@ def _(context):
         check("copied 2 messages" in context.fulmar(*copy, "--to", "u", **bucket), "a topic")
 
 
+def back_up_with_cluster(context, name, server):
+    """A new log stores its cluster in its first seconds."""
+
+    def has_cluster():
+        back_up(context, {name: server})
+        return all(one and int(one["cluster"], 16) for one in history_in(context.dir / "all" / name).values())
+
+    until(has_cluster, SECONDS, f"the backup of {name} names its cluster")
+
+
 @case(
     "whole restores: a shard of another cluster is refused, and one that is newer than the service's backup is not",
     gate=True,
@@ -162,7 +173,7 @@ def _(context):
     for cluster in (shards, others):
         cluster.ctl("topic", "create", "t")
         send(cluster, "1")
-    back_up(context, {"offset": shards.offset})
+    back_up_with_cluster(context, "offset", shards.offset)
 
     for name, stranger in others.brokers.items():
         back_up(context, {name: stranger})
@@ -173,5 +184,6 @@ def _(context):
     shards.brokers["b"] = shards.add("b")
     shards.ctl("topic", "create", "newer", "--shards", "b")
     shards.ctl("send", "newer", "only this shard has it")
-    back_up(context, shards.brokers)
+    for name, broker in shards.brokers.items():
+        back_up_with_cluster(context, name, broker)
     restore(context, shards.offset, "--dry-run")
