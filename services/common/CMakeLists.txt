@@ -42,6 +42,7 @@ fulmar_test(common_test EXCEPTIONS
     encoding/crc32c_test.cc
     base/errors_test.cc
     base/history_test.cc
+    encoding/history_bytes_test.cc
     threads/event_loop_test.cc
     net/host_port_test.cc
     monitoring/log_test.cc

@@ -1,7 +1,6 @@
 #include "services/common/base/history.h"
 
 #include "gtest/gtest.h"
-#include "services/common/encoding/history_bytes.h"
 
 namespace fulmar {
 namespace {
@@ -75,15 +74,6 @@ TEST(HistoryTest, TheJumpsAreThoseOfEarlierVersions) {
   EXPECT_EQ(FirstTermByChoice({7}, 5), Term{1'110'000});
   EXPECT_EQ(NumberInBuckets({1'000'007}), 0);
   EXPECT_EQ(NumberInBuckets({1'110'003}), 111);
-}
-
-TEST(HistoryTest, DamagedBytesChangeNothing) {
-  const History child = Restored(kOriginal, 11, 5).history;
-  History read;
-
-  EXPECT_TRUE(ParseHistory(EncodeHistory(child), read));
-  EXPECT_FALSE(ParseHistory("\x08", read));
-  EXPECT_EQ(read, child);
 }
 
 }  // namespace
