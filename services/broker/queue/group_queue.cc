@@ -48,7 +48,9 @@ std::optional<int64_t> GroupQueue::NextReady() const {
 [[gnu::flatten]] uint32_t GroupQueue::Hold(int64_t offset) {
   if (++last_hold_ == 0) ++last_hold_;
   Flight& flight = flights_[offset];
+  const bool was_left = flight.left;
   ClearTime(offset, flight);
+  if (was_left) flight.until_ms -= flight.given_ms;  // A copy that is saved meanwhile must not hide it from the next leader.
   flight.state = Flight::State::kHeld;
   flight.hold = last_hold_;
   if (offset == next_new_) ++next_new_;

@@ -108,6 +108,23 @@ TEST(GroupQueueTest, TimesSurviveARestartAsWallTimes) {
   EXPECT_EQ(later.next_time_ms(), 121000);
 }
 
+TEST(GroupQueueTest, AMessageThatWasLeftForAnotherMemberIsDueAfterARestartDuringItsRead) {
+  GroupQueue queue(0);
+  queue.Hold(0);
+  queue.Deliver(0, {.now_ms = 0, .until_ms = 10, .client = 1, .serial = 1, .auto_renew = false});
+  queue.OnTime(10, [](int64_t, const Flight&) { return std::nullopt; });
+  queue.Hold(0);
+  queue.Leave(0, /*now_ms=*/10, /*until_ms=*/120'010);
+  queue.Hold(0);
+  index::QueueProgress saved;
+  queue.Save({}, saved);
+
+  GroupQueue later(0);
+  later.Restore(saved, {.now_ms = 1000});
+
+  EXPECT_EQ(later.next_time_ms(), 1000);
+}
+
 // Goal: a whole copy and the changes behind it always come to what a whole copy would say now, through bytes. Replay: FULMAR_SEED=<seed>.
 TEST(GroupQueueTest, ChangesBehindAWholeCopyComeToTheSameAsAnotherWholeCopy) {
   SCOPED_TRACE(absl::StrCat("FULMAR_SEED=", sim::TestSeed()));
