@@ -107,10 +107,16 @@ absl::Status ShardImpl::OpenLog() {
   FULMAR_ASSIGN_OR_RETURN(log_, log::ReplicatedLog::Open(std::move(options), context_.env, *this,
                                                          context_.state.damage().ok() ? context_.state.applied() : log::AppliedPoint()));
   context_.log = log_.get();
+  IntroduceIfChanged();
   FULMAR_RETURN_IF_ERROR(retention_pause_.Open());
   TrimToLog();  // the process may have ended between the removal of segments and the flush of what forgot them
   if (const absl::Status trace = context_.trace.Open(); !trace.ok()) FULMAR_LOG(kWarn, "trace_not_opened", {{"shard", context_.options.name}, {"error", trace}});
   return absl::OkStatus();
+}
+
+void ShardImpl::IntroduceIfChanged() {
+  const std::tuple now(context_.state.log_identity(), log_->history(), context_.state.sighting().history);
+  if (std::exchange(introduced_, now) != now) context_.env.progress.Introduce(context_.Self(), log_->Replicas().term);
 }
 
 void ShardImpl::Start() {
@@ -129,6 +135,7 @@ void ShardImpl::Apply(const log::AppliedEntry& entry) {
   applied_ms_ = absl::ToUnixMillis(entry.time);
   if (!context_.state.damage().ok()) return CheckDamage();
   ScheduleIndexFlush(static_cast<uint64_t>(std::max<int64_t>(0, entry.end.value - before.value)));
+  IntroduceIfChanged();
   OnChanges();
 }
 

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -238,6 +239,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   bool PausesForHandover() const { return handover_.has_value() && handover_->pauses; }
   void EndHandover(const absl::Status& result);
   void SweepClients();
+  void IntroduceIfChanged();
   void ClientsLeft(const std::vector<uint64_t>& numbers);
   // Tells the rules. `group`: they have left only that one.
   void ClientsGone(const std::vector<uint64_t>& numbers, Presence how, std::string_view group = "");
@@ -354,6 +356,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   bool following_begin_ = false;
   bool removes_rows_ = false;  // of deleted topics
   bool forgetting_ = false;  // the index is being emptied: nobody may write to it
+  std::tuple<uint64_t, History, History> introduced_;  // the identity and the history of the log, and that of the offset service
   int64_t applied_ms_ = 0;   // the leader's wall clock in the newest entry that this process applied
   ShardState::TrimPlace trim_place_;
   std::shared_ptr<std::optional<ShardState>> loaded_copy_;  // of the leader's index: the thread that writes it loads it, too

@@ -62,9 +62,14 @@ struct StoreMark {
 class ProgressStore {
  public:
   virtual ~ProgressStore() = default;
+  // Says who makes the calls of both stores from now on, on a follower too. A store in another process may have been started on a wrong folder. It
+  // refuses them all with Unavailable, and begins no watch, if it would refuse this log's claim for its history.
+  virtual void Introduce(ShardLog /*shard*/, Term /*term*/) {}
   // Claims `shard` for `term` and returns the whole progress of its log. Errors: FailedPrecondition (a higher term has claimed it, or another log that
   // is alive has the name: ask again later), Unavailable (retry).
   virtual void Claim(ShardLog shard, Term term, Done<std::vector<QueueProgress>> done) = 0;
+  // The same answer for a claimant, without another claim. Errors as Write.
+  virtual void ReadAll(ShardLog shard, Term term, Done<std::vector<QueueProgress>> done) { Claim(std::move(shard), term, std::move(done)); }
   // While the answer to Claim() is on its way: the part of it that belongs to one group, and the lineage. Errors: Aborted (the claim is not stored yet),
   // OutOfRange (the group has too much progress to be read by itself), Unimplemented (an earlier version), Unavailable.
   virtual void ReadGroup(ShardLog /*shard*/, Term /*term*/, std::string /*group*/, Done<std::vector<QueueProgress>> done) {

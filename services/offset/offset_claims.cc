@@ -117,6 +117,15 @@ absl::Status OffsetCore::Fenced(const ShardLog& shard, Term claim, Term term) co
       absl::StrCat("shard '", shard.name, "' is claimed by term ", claim.value, at, ", this is term ", term.value));
 }
 
+void OffsetCore::CheckCaller(ShardLog shard, Term term, index::DoneStatus done) {
+  WhenLeading([this, shard = std::move(shard), term, done = std::move(done)](absl::Status status) mutable {
+    kShardThread.AssertHeld(env_.shard);
+    if (!status.ok()) return std::move(done)(std::move(status));
+    status = recovery_.CheckHistories(shard, term, log_->history());
+    std::move(done)(status.ok() ? status : absl::UnavailableError(status.message()));
+  });
+}
+
 void OffsetCore::Claim(ShardLog shard, Term term, index::Done<std::vector<QueueProgress>> done) {
   WhenLeading([this, shard = std::move(shard), term, done = std::move(done)](absl::Status status) mutable {
     kShardThread.AssertHeld(env_.shard);
@@ -132,8 +141,7 @@ void OffsetCore::Claim(ShardLog shard, Term term, index::Done<std::vector<QueueP
 }
 
 void OffsetCore::AppendClaim(ShardLog shard, Term term, index::Done<std::vector<QueueProgress>> done) {
-  absl::Status refused = recovery_.AdmitCaller(shard, term, log_->history());
-  if (refused.ok()) refused = recovery_.AdmitClaimant(shard, term, log_->history());
+  absl::Status refused = recovery_.Admit(shard, term, log_->history());
   if (refused.ok()) refused = CheckName(shard, term);
   if (!refused.ok()) {
     ++counts_.fenced;
@@ -158,6 +166,7 @@ void OffsetCore::AppendClaim(ShardLog shard, Term term, index::Done<std::vector<
                                                                done = std::move(done)](absl::Status status) mutable {
     kShardThread.AssertHeld(env_.shard);
     if (!status.ok()) return std::move(done)(std::move(status));
+    ++counts_.claims;
     AnswerClaim(std::move(shard), rows, term, std::move(done));
   });
 }
@@ -173,7 +182,6 @@ void OffsetCore::AnswerClaim(ShardLog shard, std::string rows, Term term,
       return std::move(done)(absl::UnavailableError("this replica stopped leading while it read the progress"));
     const Term claim = state_.ClaimOf(rows).value_or(term);
     if (term < claim) return std::move(done)(Fenced(shard, claim, term));
-    ++counts_.claims;
     if (!claimed.ok() || std::ssize(*claimed) < common::kVisitsPerSlice) return std::move(done)(std::move(claimed));
     env_.reader.Post(
         [claimed = std::move(claimed), done = std::move(done)]() mutable { std::move(done)(std::move(claimed)); });
@@ -182,6 +190,17 @@ void OffsetCore::AnswerClaim(ShardLog shard, std::string rows, Term term,
     const auto state = std::move(copy)();
     back.Post([claimed = state.ok() ? (*state)->ReadClaimed(rows) : Claimed(state.status()),
                answer = std::move(answer)]() mutable { answer(std::move(claimed)); });
+  });
+}
+
+void OffsetCore::ReadAll(ShardLog shard, Term term, index::Done<std::vector<QueueProgress>> done) {
+  WhenLeading([this, shard = std::move(shard), term, done = std::move(done)](absl::Status status) mutable {
+    kShardThread.AssertHeld(env_.shard);
+    if (!status.ok()) return std::move(done)(std::move(status));
+    const absl::StatusOr<Term> claim = CheckWriter(shard, term);
+    if (!claim.ok()) return std::move(done)(claim.status());
+    std::string rows = RowsOf(shard);
+    AnswerClaim(std::move(shard), std::move(rows), *claim, std::move(done));
   });
 }
 
@@ -220,7 +239,7 @@ void OffsetCore::AppendClaimRecord(const ClaimRecord& record, WithStatus done) {
 
 absl::StatusOr<Term> OffsetCore::CheckWriter(const ShardLog& shard, Term term) {
   FULMAR_RETURN_IF_ERROR(CheckFormat(shard));
-  FULMAR_RETURN_IF_ERROR(recovery_.AdmitCaller(shard, term, log_->history()));
+  FULMAR_RETURN_IF_ERROR(recovery_.Admit(shard, term, log_->history()));
   const auto holder = holders_.find(shard.name);
   if (holder != holders_.end() && !MayBeSame(holder->second.log, shard.log)) {
     return absl::FailedPreconditionError(absl::StrCat("shard '", shard.name, "' is the name of another log now, at ",

@@ -5,6 +5,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
 #include "fulmar/offset/v1/offset.pb.h"
@@ -82,7 +83,8 @@ class OffsetClient::Calls {
                                [finish = std::move(finish)](const grpc::Status& status, const grpc::ClientContext& context, Response& response) mutable {
                                  if (status.ok()) std::move(finish)(std::move(response));
                                  else std::move(finish)(FromGrpc(status, context));
-                               });
+                               },
+                               Metadata());
   }
 
   // One request, an answer in parts; `add` gets each, its first error is the result.
@@ -90,12 +92,22 @@ class OffsetClient::Calls {
   void Parts(const char* method, const Request& request, std::function<absl::Status(const Part&)> add, absl::AnyInvocable<void(absl::Status) &&> finish,
              Patience patience = Patience::kUntilTimeout, int64_t timeouts = 1) {
     auto whole = std::make_shared<Whole<Part>>(Whole<Part>{std::move(add), std::move(finish)});
-    replicas_->Ask(timeout_ * timeouts, patience, [method = std::string(method), request, whole](const common::ReplicasClient::Try& one) {
+    replicas_->Ask(timeout_ * timeouts, patience, [method = std::string(method), request, whole, metadata = Metadata()](const common::ReplicasClient::Try& one) {
       auto reader = std::make_shared<PartsReader<Request, Part>>(one, method, whole);
+      for (const auto& [key, value] : metadata) reader->context().AddMetadata(key, value);
       reader->SetTimeout(one.timeout);
       reader->WriteLast(request);
       reader->Start();
     });
+  }
+
+  void Introduce(const v1::ClaimRequest& shard) {
+    absl::MutexLock lock(&mutex_);
+    metadata_ = {{kShardHeader, absl::Base64Escape(shard.SerializeAsString())}};
+  }
+  common::RpcMetadata Metadata() const {
+    absl::MutexLock lock(&mutex_);
+    return metadata_;
   }
 
   std::shared_ptr<common::RpcClient> ForWatch(size_t tries) { return replicas_->ReplicaFor(tries); }
@@ -132,6 +144,8 @@ class OffsetClient::Calls {
 
   const std::shared_ptr<common::ReplicasClient> replicas_;
   const absl::Duration timeout_;
+  mutable absl::Mutex mutex_;
+  common::RpcMetadata metadata_ ABSL_GUARDED_BY(mutex_);
 };
 
 OffsetClient::OffsetClient(common::RpcClients& clients, const Channels& replicas, common::Executor& timers, OffsetClientOptions options)
@@ -141,8 +155,24 @@ OffsetClient::~OffsetClient() { calls_->Close(); }
 
 // --- Progress.
 
-void OffsetClient::Claim(index::ShardLog shard, Term term, index::Done<std::vector<QueueProgress>> done) {
+void OffsetClient::Introduce(index::ShardLog shard, Term term) {
   v1::ClaimRequest request;
+  SetClaimant(request, std::move(shard), term, options_.address);
+  request.mutable_format()->clear_drains();  // They could outgrow a header.
+  calls_->Introduce(request);
+}
+
+void OffsetClient::Claim(index::ShardLog shard, Term term, index::Done<std::vector<QueueProgress>> done) {
+  AskForProgress(std::move(shard), term, /*only_reads=*/false, std::move(done));
+}
+
+void OffsetClient::ReadAll(index::ShardLog shard, Term term, index::Done<std::vector<QueueProgress>> done) {
+  AskForProgress(std::move(shard), term, /*only_reads=*/true, std::move(done));
+}
+
+void OffsetClient::AskForProgress(index::ShardLog shard, Term term, bool only_reads, index::Done<std::vector<QueueProgress>> done) {
+  v1::ClaimRequest request;
+  request.set_only_reads(only_reads);
   SetClaimant(request, std::move(shard), term, options_.address);
   auto all = std::make_shared<std::vector<QueueProgress>>();
   const int64_t timeouts = claim_timeouts_;
@@ -572,6 +602,7 @@ class OffsetClient::RemoteWatch::Stream final : public common::ClientStream<v1::
 
 void OffsetClient::RemoteWatch::Open() {
   auto stream = std::make_shared<Stream>(shared_from_this());
+  for (const auto& [key, value] : calls_->Metadata()) stream->context().AddMetadata(key, value);
   v1::WatchDefinitionsRequest request;
   {
     absl::MutexLock lock(&mutex_);

@@ -41,7 +41,9 @@ class OffsetClient final : public index::ProgressStore, public index::Definition
   OffsetClient(common::RpcClients& clients, const Channels& replicas, common::Executor& timers, OffsetClientOptions options = {});
   ~OffsetClient() override;
 
+  void Introduce(index::ShardLog shard, Term term) override;
   void Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
+  void ReadAll(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
   void ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) override;
   void Write(index::ShardLog shard, Term term, std::vector<index::QueueProgress> entries, index::DoneStatus done) override;
   void Renew(index::ShardLog shard, Term term, index::StoreMark seen, index::Done<index::StoreMark> done) override;
@@ -76,6 +78,8 @@ class OffsetClient final : public index::ProgressStore, public index::Definition
   class Calls;
   class Reminder;
   class RemoteWatch;
+  void AskForProgress(index::ShardLog shard, Term term, bool only_reads, index::Done<std::vector<index::QueueProgress>> done);
+
   const OffsetClientOptions options_;
   common::Executor& timers_;
   std::atomic<int64_t> claim_timeouts_{1};  // the next claim may take so many times `call_timeout`

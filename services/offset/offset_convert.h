@@ -13,6 +13,9 @@
 // Between fulmar.offset.v1 and the structs of the core.
 namespace fulmar::offset {
 
+// Names the shard that makes a call, as offset.proto describes it.
+inline constexpr char kShardHeader[] = "fulmar-shard";
+
 v1::DeletedRef ToProto(const index::DeletedRef& ref);
 index::DeletedRef FromProto(const v1::DeletedRef& proto);
 v1::ListDeletedResponse ToProto(const std::vector<index::DeletedRow>& rows);

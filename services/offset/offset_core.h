@@ -104,8 +104,13 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   // instead of the first events of a watch that begins while it does not lead.
   void WatchOnlyAtLeader(std::function<void()> end_watches);
 
+  // For whoever brings the calls of a shard in another process, before each one that does not name the shard itself (ProgressStore::Introduce()).
+  // Errors: Unavailable.
+  void CheckCaller(index::ShardLog shard, Term term, index::DoneStatus done);
+
   // ProgressStore. Write drops entries of groups and topics that are not defined (any more): nothing would ever remove them.
   void Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
+  void ReadAll(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
   void ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) override;
   void Write(index::ShardLog shard, Term term, std::vector<index::QueueProgress> entries, index::DoneStatus done) override;
   void Renew(index::ShardLog shard, Term term, index::StoreMark seen, index::Done<index::StoreMark> done) override;

@@ -3,10 +3,12 @@
 #include <deque>
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
 #include "services/common/encoding/history_bytes.h"
@@ -164,38 +166,61 @@ auto FinishWithGroup(common::UnaryCall* call, Response* response) {
 
 }  // namespace
 
-OffsetHandler::OffsetHandler(index::ProgressStore& progress, index::DefinitionStore& definitions)
-    : RpcService("fulmar.offset.v1.OffsetService"), progress_(progress), definitions_(definitions) {
+template <auto kMethod, class Call, class... Messages>
+void OffsetHandler::RunChecked(Call* call, Messages... messages) {
+  const std::string_view header = call->context().Header(kShardHeader);
+  if (header.empty()) return (this->*kMethod)(call, messages...);
+  std::string bytes;
+  v1::ClaimRequest caller;
+  if (!absl::Base64Unescape(header, &bytes) || !caller.ParseFromString(bytes))
+    return call->Finish({grpc::StatusCode::INVALID_ARGUMENT, absl::StrCat("the metadata '", kShardHeader, "' must be a ClaimRequest in base64")});
+  core_.CheckCaller(LogOf(caller), Term{caller.term()}, [=, this](const absl::Status& status) {
+    if (!status.ok()) return call->Finish(ToGrpc(status, call->context()));
+    if constexpr (std::is_same_v<Call, common::UnaryCall>) {
+      (this->*kMethod)(call, messages...);
+    } else {
+      call->loop().Post([=, this] { call->is_closed() ? call->Finish(grpc::Status::CANCELLED) : (this->*kMethod)(call, messages...); });
+    }
+  });
+}
+
+template <auto kMethod>
+void OffsetHandler::AddChecked(const std::string& name) {
+  [&]<class Call, class... Messages>(void (OffsetHandler::*)(Call*, Messages...)) {
+    constexpr auto kChecked = &OffsetHandler::RunChecked<kMethod, Call, Messages...>;
+    if constexpr (std::is_same_v<Call, common::UnaryCall>) AddUnary(name, kChecked);
+    else AddServerStream(name, kChecked);
+  }(kMethod);
+}
+
+OffsetHandler::OffsetHandler(OffsetCore& core) : RpcService("fulmar.offset.v1.OffsetService"), core_(core) {
   AddServerStream("Claim", &OffsetHandler::Claim);
   AddServerStream("ReadGroupProgress", &OffsetHandler::ReadGroupProgress);
   AddUnary("WriteProgress", &OffsetHandler::WriteProgress);
   AddUnary("RenewClaim", &OffsetHandler::RenewClaim);
-  AddUnary("HasCaughtUp", &OffsetHandler::HasCaughtUp);
-  AddUnary("EnsureTopic", &OffsetHandler::EnsureTopic);
-  AddUnary("UpdateTopic", &OffsetHandler::UpdateTopic);
-  AddUnary("ReportHolder", &OffsetHandler::ReportHolder);
-  AddUnary("DrainShard", &OffsetHandler::DrainShard);
-  AddUnary("ExchangeDrains", &OffsetHandler::ExchangeDrains);
-  AddUnary("DeleteTopic", &OffsetHandler::DeleteTopic);
-  AddUnary("GetTopic", &OffsetHandler::GetTopic);
-  AddServerStream("ListTopics", &OffsetHandler::ListTopics);
-  AddUnary("EnsureGroup", &OffsetHandler::EnsureGroup);
-  AddUnary("UpdateGroup", &OffsetHandler::UpdateGroup);
-  AddUnary("DeleteGroup", &OffsetHandler::DeleteGroup);
-  AddUnary("GetGroup", &OffsetHandler::GetGroup);
-  AddServerStream("ListGroups", &OffsetHandler::ListGroups);
-  AddUnary("TakeBackDefinitions", &OffsetHandler::TakeBackDefinitions);
-  AddUnary("ListDeleted", &OffsetHandler::ListDeleted);
-  AddUnary("Undelete", &OffsetHandler::Undelete);
-  AddUnary("Purge", &OffsetHandler::Purge);
-  AddUnary("AcceptLoss", &OffsetHandler::AcceptLoss);
-  AddUnary("PutSubscription", &OffsetHandler::PutSubscription);
-  AddUnary("ListSubscriptions", &OffsetHandler::ListSubscriptions);
-  AddUnary("RaiseFormat", &OffsetHandler::RaiseFormat);
-  AddServerStream("WatchDefinitions", &OffsetHandler::WatchDefinitions);
-}
-
-OffsetHandler::OffsetHandler(OffsetCore& core) : OffsetHandler(core, core) {
+  AddChecked<&OffsetHandler::HasCaughtUp>("HasCaughtUp");
+  AddChecked<&OffsetHandler::EnsureTopic>("EnsureTopic");
+  AddChecked<&OffsetHandler::UpdateTopic>("UpdateTopic");
+  AddChecked<&OffsetHandler::ReportHolder>("ReportHolder");
+  AddChecked<&OffsetHandler::DrainShard>("DrainShard");
+  AddChecked<&OffsetHandler::ExchangeDrains>("ExchangeDrains");
+  AddChecked<&OffsetHandler::DeleteTopic>("DeleteTopic");
+  AddChecked<&OffsetHandler::GetTopic>("GetTopic");
+  AddChecked<&OffsetHandler::ListTopics>("ListTopics");
+  AddChecked<&OffsetHandler::EnsureGroup>("EnsureGroup");
+  AddChecked<&OffsetHandler::UpdateGroup>("UpdateGroup");
+  AddChecked<&OffsetHandler::DeleteGroup>("DeleteGroup");
+  AddChecked<&OffsetHandler::GetGroup>("GetGroup");
+  AddChecked<&OffsetHandler::ListGroups>("ListGroups");
+  AddChecked<&OffsetHandler::TakeBackDefinitions>("TakeBackDefinitions");
+  AddChecked<&OffsetHandler::ListDeleted>("ListDeleted");
+  AddChecked<&OffsetHandler::Undelete>("Undelete");
+  AddChecked<&OffsetHandler::Purge>("Purge");
+  AddChecked<&OffsetHandler::AcceptLoss>("AcceptLoss");
+  AddChecked<&OffsetHandler::PutSubscription>("PutSubscription");
+  AddChecked<&OffsetHandler::ListSubscriptions>("ListSubscriptions");
+  AddChecked<&OffsetHandler::RaiseFormat>("RaiseFormat");
+  AddChecked<&OffsetHandler::WatchDefinitions>("WatchDefinitions");
   core.WatchOnlyAtLeader([watches = watches_] { watches->CancelOpen(); });
 }
 
@@ -203,12 +228,14 @@ OffsetHandler::OffsetHandler(OffsetCore& core) : OffsetHandler(core, core) {
 
 void OffsetHandler::Claim(common::ServerCall* call, const v1::ClaimRequest* request) {
   auto* reply = new PartsReply<v1::ClaimResponse>(*call);
-  progress_.Claim(LogOf(*request), Term{request->term()}, [reply](absl::StatusOr<std::vector<QueueProgress>> progress) { SendProgress(*reply, std::move(progress)); });
+  const auto send = [reply](absl::StatusOr<std::vector<QueueProgress>> progress) { SendProgress(*reply, std::move(progress)); };
+  if (request->only_reads()) return core_.ReadAll(LogOf(*request), Term{request->term()}, send);
+  core_.Claim(LogOf(*request), Term{request->term()}, send);
 }
 
 void OffsetHandler::ReadGroupProgress(common::ServerCall* call, const v1::ReadGroupProgressRequest* request) {
   auto* reply = new PartsReply<v1::ClaimResponse>(*call);
-  progress_.ReadGroup(LogOf(request->claim()), Term{request->claim().term()}, request->group(),
+  core_.ReadGroup(LogOf(request->claim()), Term{request->claim().term()}, request->group(),
                       [reply](absl::StatusOr<std::vector<QueueProgress>> progress) { SendProgress(*reply, std::move(progress)); });
 }
 
@@ -223,11 +250,11 @@ void OffsetHandler::WriteProgress(common::UnaryCall* call, const v1::WriteProgre
     }
     entries.push_back(*std::move(entry));
   }
-  progress_.Write(LogOf(*request), Term{request->term()}, std::move(entries), finish);
+  core_.Write(LogOf(*request), Term{request->term()}, std::move(entries), finish);
 }
 
 void OffsetHandler::RenewClaim(common::UnaryCall* call, const v1::RenewClaimRequest* request, v1::RenewClaimResponse* response) {
-  progress_.Renew(LogOf(*request), Term{request->term()},
+  core_.Renew(LogOf(*request), Term{request->term()},
                   {.leadership = request->leadership(),
                    .position = request->position(),
                    .shards = {request->shards().begin(), request->shards().end()},
@@ -247,7 +274,7 @@ void OffsetHandler::RenewClaim(common::UnaryCall* call, const v1::RenewClaimRequ
 }
 
 void OffsetHandler::HasCaughtUp(common::UnaryCall* call, const v1::HasCaughtUpRequest* request, v1::HasCaughtUpResponse* response) {
-  progress_.HasCaughtUp(request->shard(), request->topic_id(), request->group(), request->instance(), [call, response](const absl::StatusOr<bool>& caught_up) {
+  core_.HasCaughtUp(request->shard(), request->topic_id(), request->group(), request->instance(), [call, response](const absl::StatusOr<bool>& caught_up) {
     response->set_caught_up(caught_up.value_or(false));
     call->Finish(ToGrpc(caught_up.status(), call->context()));
   });
@@ -258,14 +285,14 @@ void OffsetHandler::HasCaughtUp(common::UnaryCall* call, const v1::HasCaughtUpRe
 void OffsetHandler::EnsureTopic(common::UnaryCall* call, const v1::EnsureTopicRequest* request, v1::EnsureTopicResponse* response) {
   absl::StatusOr<TopicDefinition> topic = index::DecodeTopic(request->topic());
   if (!topic.ok()) return FinishWith(call)(BadRequest(topic.status()));
-  if (request->automatic()) return definitions_.AutoCreateTopic(*std::move(topic), FinishWithTopic(call, response));
-  definitions_.EnsureTopic(*std::move(topic), FinishWithTopic(call, response));
+  if (request->automatic()) return core_.AutoCreateTopic(*std::move(topic), FinishWithTopic(call, response));
+  core_.EnsureTopic(*std::move(topic), FinishWithTopic(call, response));
 }
 
 void OffsetHandler::UpdateTopic(common::UnaryCall* call, const v1::UpdateTopicRequest* request, v1::UpdateTopicResponse* response) {
   absl::StatusOr<TopicDefinition> topic = index::DecodeTopic(request->topic());
   if (topic.ok()) {
-    definitions_.UpdateTopic(*std::move(topic), FinishWithTopic(call, response));
+    core_.UpdateTopic(*std::move(topic), FinishWithTopic(call, response));
   } else {
     FinishWith(call)(BadRequest(topic.status()));
   }
@@ -276,7 +303,7 @@ void OffsetHandler::ReportHolder(common::UnaryCall* call, const v1::ReportHolder
   if (request->what() < v1::ReportHolderRequest::WHAT_HOLDS || request->what() > v1::ReportHolderRequest::WHAT_HAS_ORDERED_LISTENERS) {
     return FinishWith(call)(absl::InvalidArgumentError(absl::StrCat("a report of kind ", static_cast<int>(request->what()))));
   }
-  definitions_.ReportHolder({.shard = request->shard(),
+  core_.ReportHolder({.shard = request->shard(),
                              .topic_id = request->topic_id(),
                              .what = static_cast<What>(request->what()),  // same numbers
                              .ends = {request->ends().begin(), request->ends().end()},
@@ -285,27 +312,27 @@ void OffsetHandler::ReportHolder(common::UnaryCall* call, const v1::ReportHolder
 }
 
 void OffsetHandler::DrainShard(common::UnaryCall* call, const v1::DrainShardRequest* request, v1::DrainShardResponse*) {
-  definitions_.DrainShard(request->shard(), request->drain(), FinishWith(call));
+  core_.DrainShard(request->shard(), request->drain(), FinishWith(call));
 }
 
 void OffsetHandler::ExchangeDrains(common::UnaryCall* call, const v1::DrainMarks* request, v1::DrainMarks* response) {
-  definitions_.ExchangeDrains(FromProto(*request), [call, response](const absl::StatusOr<index::Drains>& drains) {
+  core_.ExchangeDrains(FromProto(*request), [call, response](const absl::StatusOr<index::Drains>& drains) {
     if (drains.ok()) *response = ToProto(*drains);
     FinishWith(call)(drains.status());
   });
 }
 
 void OffsetHandler::DeleteTopic(common::UnaryCall* call, const v1::DeleteTopicRequest* request, v1::DeleteTopicResponse*) {
-  definitions_.DeleteTopic(request->name(), FinishWith(call));
+  core_.DeleteTopic(request->name(), FinishWith(call));
 }
 
 void OffsetHandler::GetTopic(common::UnaryCall* call, const v1::GetTopicRequest* request, v1::GetTopicResponse* response) {
-  definitions_.GetTopic(request->name(), FinishWithTopic(call, response));
+  core_.GetTopic(request->name(), FinishWithTopic(call, response));
 }
 
 void OffsetHandler::ListTopics(common::ServerCall* call, const v1::ListTopicsRequest*) {
   auto* reply = new PartsReply<v1::ListTopicsResponse>(*call);
-  definitions_.ListTopics([reply](absl::StatusOr<std::vector<TopicDefinition>> topics) {
+  core_.ListTopics([reply](absl::StatusOr<std::vector<TopicDefinition>> topics) {
     reply->Send(std::move(topics), [](v1::ListTopicsResponse& part, std::string bytes) { part.add_topics(std::move(bytes)); });
   });
 }
@@ -315,8 +342,8 @@ void OffsetHandler::ListTopics(common::ServerCall* call, const v1::ListTopicsReq
 void OffsetHandler::EnsureGroup(common::UnaryCall* call, const v1::EnsureGroupRequest* request, v1::EnsureGroupResponse* response) {
   absl::StatusOr<GroupDefinition> group = index::DecodeGroup(request->group());
   if (group.ok()) {
-    if (request->automatic()) definitions_.AutoCreateGroup(*std::move(group), FinishWithGroup(call, response));
-    else definitions_.EnsureGroup(*std::move(group), FinishWithGroup(call, response));
+    if (request->automatic()) core_.AutoCreateGroup(*std::move(group), FinishWithGroup(call, response));
+    else core_.EnsureGroup(*std::move(group), FinishWithGroup(call, response));
   } else {
     FinishWith(call)(BadRequest(group.status()));
   }
@@ -325,23 +352,23 @@ void OffsetHandler::EnsureGroup(common::UnaryCall* call, const v1::EnsureGroupRe
 void OffsetHandler::UpdateGroup(common::UnaryCall* call, const v1::UpdateGroupRequest* request, v1::UpdateGroupResponse* response) {
   absl::StatusOr<GroupDefinition> group = index::DecodeGroup(request->group());
   if (group.ok()) {
-    definitions_.UpdateGroup(*std::move(group), FinishWithGroup(call, response));
+    core_.UpdateGroup(*std::move(group), FinishWithGroup(call, response));
   } else {
     FinishWith(call)(BadRequest(group.status()));
   }
 }
 
 void OffsetHandler::DeleteGroup(common::UnaryCall* call, const v1::DeleteGroupRequest* request, v1::DeleteGroupResponse*) {
-  definitions_.DeleteGroup(request->name(), FinishWith(call));
+  core_.DeleteGroup(request->name(), FinishWith(call));
 }
 
 void OffsetHandler::GetGroup(common::UnaryCall* call, const v1::GetGroupRequest* request, v1::GetGroupResponse* response) {
-  definitions_.GetGroup(request->name(), FinishWithGroup(call, response));
+  core_.GetGroup(request->name(), FinishWithGroup(call, response));
 }
 
 void OffsetHandler::ListGroups(common::ServerCall* call, const v1::ListGroupsRequest*) {
   auto* reply = new PartsReply<v1::ListGroupsResponse>(*call);
-  definitions_.ListGroups([reply](absl::StatusOr<std::vector<GroupDefinition>> groups) {
+  core_.ListGroups([reply](absl::StatusOr<std::vector<GroupDefinition>> groups) {
     reply->Send(std::move(groups), [](v1::ListGroupsResponse& part, std::string bytes) { part.add_groups(std::move(bytes)); });
   });
 }
@@ -358,7 +385,7 @@ void OffsetHandler::TakeBackDefinitions(common::UnaryCall* call, const v1::TakeB
     if (!group.ok()) return FinishWith(call)(BadRequest(group.status()));
     known.groups.push_back(*std::move(group));
   }
-  definitions_.Remind(std::move(known), [call, response](const absl::StatusOr<std::vector<index::Conflict>>& conflicts) {
+  core_.Remind(std::move(known), [call, response](const absl::StatusOr<std::vector<index::Conflict>>& conflicts) {
     if (conflicts.ok()) {
       for (const index::Conflict& conflict : *conflicts) {
         v1::TakeBackDefinitionsResponse::Conflict& out = *response->add_conflicts();
@@ -371,33 +398,33 @@ void OffsetHandler::TakeBackDefinitions(common::UnaryCall* call, const v1::TakeB
 }
 
 void OffsetHandler::ListDeleted(common::UnaryCall* call, const v1::ListDeletedRequest*, v1::ListDeletedResponse* response) {
-  definitions_.ListDeleted([call, response](const absl::StatusOr<std::vector<index::DeletedRow>>& rows) {
+  core_.ListDeleted([call, response](const absl::StatusOr<std::vector<index::DeletedRow>>& rows) {
     if (rows.ok()) *response = ToProto(*rows);
     FinishWith(call)(rows.status());
   });
 }
 
 void OffsetHandler::Undelete(common::UnaryCall* call, const v1::UndeleteRequest* request, v1::UndeleteResponse*) {
-  definitions_.Undelete({.what = FromProto(request->what()), .as = request->new_name(), .replaces = request->replaces()}, FinishWith(call));
+  core_.Undelete({.what = FromProto(request->what()), .as = request->new_name(), .replaces = request->replaces()}, FinishWith(call));
 }
 
-void OffsetHandler::Purge(common::UnaryCall* call, const v1::DeletedRef* request, v1::PurgeResponse*) { definitions_.Purge(FromProto(*request), FinishWith(call)); }
+void OffsetHandler::Purge(common::UnaryCall* call, const v1::DeletedRef* request, v1::PurgeResponse*) { core_.Purge(FromProto(*request), FinishWith(call)); }
 
 void OffsetHandler::AcceptLoss(common::UnaryCall* call, const v1::AcceptLossRequest* request, v1::AcceptLossResponse*) {
-  definitions_.AcceptLoss(request->log(), FinishWith(call));
+  core_.AcceptLoss(request->log(), FinishWith(call));
 }
 
 void OffsetHandler::PutSubscription(common::UnaryCall* call, const v1::PutSubscriptionRequest* request, v1::PutSubscriptionResponse* response) {
   absl::StatusOr<index::SubscriptionDefinition> wanted = index::DecodeSubscription(request->subscription());
   if (!wanted.ok()) return FinishWith(call)(BadRequest(wanted.status()));
-  definitions_.PutSubscription(*std::move(wanted), [call, response](const absl::StatusOr<index::SubscriptionDefinition>& stored) {
+  core_.PutSubscription(*std::move(wanted), [call, response](const absl::StatusOr<index::SubscriptionDefinition>& stored) {
     if (stored.ok()) response->set_subscription(index::Encode(*stored));
     call->Finish(ToGrpc(stored.status(), call->context()));
   });
 }
 
 void OffsetHandler::ListSubscriptions(common::UnaryCall* call, const v1::ListSubscriptionsRequest* request, v1::ListSubscriptionsResponse* response) {
-  definitions_.ListSubscriptions({.after = {request->after_group(), request->after_topic_id()}, .only_its_group = request->only_its_group()},
+  core_.ListSubscriptions({.after = {request->after_group(), request->after_topic_id()}, .only_its_group = request->only_its_group()},
                                  [call, response](const absl::StatusOr<std::vector<index::SubscriptionDefinition>>& page) {
                                    if (!page.ok()) return FinishWith(call)(page.status());
                                    for (const index::SubscriptionDefinition& one : *page) response->add_subscriptions(index::Encode(one));
@@ -406,11 +433,11 @@ void OffsetHandler::ListSubscriptions(common::UnaryCall* call, const v1::ListSub
 }
 
 void OffsetHandler::RaiseFormat(common::UnaryCall* call, const v1::RaiseFormatRequest* request, v1::RaiseFormatResponse*) {
-  definitions_.RaiseFormat(request->version(), FinishWith(call));
+  core_.RaiseFormat(request->version(), FinishWith(call));
 }
 
 void OffsetHandler::WatchDefinitions(common::ServerCall* call, const v1::WatchDefinitionsRequest* request) {
-  new WatchReply(*call, definitions_, request->since_version(), *watches_);
+  new WatchReply(*call, core_, request->since_version(), *watches_);
 }
 
 }  // namespace fulmar::offset

@@ -2,6 +2,7 @@
 #define FULMAR_OFFSET_OFFSET_HANDLER_H_
 
 #include <memory>
+#include <string>
 
 #include "fulmar/offset/v1/offset.pb.h"
 #include "services/common/grpc/open_calls.h"
@@ -11,11 +12,10 @@
 
 namespace fulmar::offset {
 
-// fulmar.offset.v1.OffsetService over the stores: translates, calls, translates.
-// Borrows: the stores, which outlive the server that it is added to. Threads: the server's data-plane thread; answers from any.
+// fulmar.offset.v1.OffsetService over the core: translates, calls, translates.
+// Borrows: the core, which outlives the server that it is added to. Threads: the server's data-plane thread; answers from any.
 class OffsetHandler final : public common::RpcService {
  public:
-  OffsetHandler(index::ProgressStore& progress, index::DefinitionStore& definitions);
   // Ends the watches while the core does not lead: watchers go to another replica.
   explicit OffsetHandler(OffsetCore& core);
   // Ends the watches, which would keep a server from shutting down. Watchers come again when there is a server again.
@@ -54,8 +54,13 @@ class OffsetHandler final : public common::RpcService {
   void WatchDefinitions(common::ServerCall* call, const v1::WatchDefinitionsRequest* request);
 
  private:
-  index::ProgressStore& progress_;
-  index::DefinitionStore& definitions_;
+  // Adds a method that runs only after OffsetCore::CheckCaller(), if a shard calls it.
+  template <auto kMethod>
+  void AddChecked(const std::string& name);
+  template <auto kMethod, class Call, class... Messages>
+  void RunChecked(Call* call, Messages... messages);
+
+  OffsetCore& core_;
   const std::shared_ptr<common::OpenCalls> watches_ = std::make_shared<common::OpenCalls>();
 };
 

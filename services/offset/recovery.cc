@@ -52,11 +52,13 @@ Recovery::Claimant Recovery::KindOf(const index::ShardLog& shard) const {
   return shard.is_empty || (is_silent_on_it && Awaited().empty()) ? Claimant::kNew : Claimant::kUnknown;
 }
 
-bool Recovery::IsOverruled(const std::string& log, uint64_t history) {
-  Refusal& refusal = refusals_[log];
-  if (refusal.history != history) refusal = {history};
-  refusal.heard = clock_.Steady();
-  return refusal.is_overruled;
+bool Recovery::IsOverruled(const std::string& log, uint64_t history) const {
+  const auto refusal = refusals_.find(log);
+  return refusal != refusals_.end() && refusal->second.history == history && refusal->second.is_overruled;
+}
+
+void Recovery::NoteRefusal(const std::string& log, uint64_t history) {
+  refusals_[log] = {.history = history, .heard = clock_.Steady()};
 }
 
 bool Recovery::Overrule(const std::string& log, absl::Duration lately) {
@@ -64,20 +66,6 @@ bool Recovery::Overrule(const std::string& log, absl::Duration lately) {
   if (refusal == refusals_.end() || clock_.Steady() - refusal->second.heard >= lately) return false;
   if (!std::exchange(refusal->second.is_overruled, true)) FULMAR_LOG(kWarn, "refusal_overruled", {{"log", log}});
   return true;
-}
-
-absl::Status Recovery::AdmitCaller(const index::ShardLog& shard, Term term, const History& own) {
-  if (!shard.of_store.HasReplaced(own) || !HasSeenLately(shard, term) ||
-      IsOverruled(own_name_, shard.of_store.history.id))
-    return absl::OkStatus();
-  reported_.erase(shard.name);
-  Await({shard.name}, kInDoubt);
-  OnOwnLoss();
-  return absl::UnavailableError(
-      absl::StrCat("the offset service has its data from before it was restored or recovered. ",
-                   "Start the replicas that have gone on since, or give up what they have "
-                   "stored with `fulmarctl shard accept-loss ",
-                   own_name_, "`"));
 }
 
 // A service that has started empty has a new cluster, which its shards take only when they are back. It has nothing
@@ -102,13 +90,17 @@ bool Recovery::GoesBack(const index::ShardLog& shard, Term term, const History& 
   return last->HasReplaced(shard.history) || (is_other && both_have_served);
 }
 
-absl::Status Recovery::AdmitClaimant(const index::ShardLog& shard, Term term, const History& own) {
-  const bool is_stranger = IsStranger(shard, own);
-  if (!is_stranger && !GoesBack(shard, term, own)) {
-    refusals_.erase(shard.name);
-    return absl::OkStatus();
+absl::Status Recovery::CheckHistories(const index::ShardLog& shard, Term term, const History& own) const {
+  if (shard.of_store.HasReplaced(own) && HasSeenLately(shard, term) &&
+      !IsOverruled(own_name_, shard.of_store.history.id)) {
+    return absl::UnavailableError(
+        absl::StrCat("the offset service has its data from before it was restored or recovered. Start the replicas "
+                     "that have gone on since, or give up what they have stored with `fulmarctl shard accept-loss ",
+                     own_name_, "`"));
   }
-  if (IsOverruled(shard.name, shard.history.id)) return absl::OkStatus();
+  const bool is_stranger = IsStranger(shard, own);
+  if ((!is_stranger && !GoesBack(shard, term, own)) || IsOverruled(shard.name, shard.history.id))
+    return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
       "either this log of '", shard.name, "' or the offset service has a data folder ",
       is_stranger ? "of another cluster" : "that a restore or recovery has replaced",
@@ -117,8 +109,21 @@ absl::Status Recovery::AdmitClaimant(const index::ShardLog& shard, Term term, co
       shard.name, "`"));
 }
 
+absl::Status Recovery::Admit(const index::ShardLog& shard, Term term, const History& own) {
+  absl::Status status = CheckHistories(shard, term, own);
+  if (absl::IsFailedPrecondition(status)) NoteRefusal(shard.name, shard.history.id);
+  if (absl::IsUnavailable(status)) {
+    NoteRefusal(own_name_, shard.of_store.history.id);
+    reported_.erase(shard.name);
+    Await({shard.name}, kInDoubt);
+    OnOwnLoss();
+  }
+  return status;
+}
+
 void Recovery::OnClaim(const index::ShardLog& shard, Term term, const History& own, uint64_t own_leadership) {
-  const bool is_loss_accepted = refusals_.erase(shard.name) > 0;
+  const bool is_loss_accepted = IsOverruled(shard.name, shard.history.id);
+  refusals_.erase(shard.name);
   if (!is_loss_accepted) LookForLoss(shard, term);
   OnCall(shard, term);
   // The first release names no log, and has no report to wait for.

@@ -44,10 +44,12 @@ class Recovery {
   // A leader has all that earlier ones have answered for, unless it was started with other data.
   bool BeganBelow(LogPosition position) const { return leads_from_ < position; }
 
-  // Before any call of a shard. Errors: Unavailable (it has seen a history that has replaced the service's `own`).
-  absl::Status AdmitCaller(const index::ShardLog& shard, Term term, const History& own);
-  // Before a claim. Errors: FailedPrecondition.
-  absl::Status AdmitClaimant(const index::ShardLog& shard, Term term, const History& own);
+  // Whether the histories of the shard and of the service (`own`) belong together, or an operator has accepted that they
+  // do not. Every call of a shard must pass this before it has any effect.
+  // Errors: Unavailable (the shard has seen `own` replaced), FailedPrecondition (any other mismatch).
+  absl::Status CheckHistories(const index::ShardLog& shard, Term term, const History& own) const;
+  // The same for the shard's leader, whose refusal is noted for Overrule().
+  absl::Status Admit(const index::ShardLog& shard, Term term, const History& own);
   // Lets a log pass that was refused in the last `lately`. Returns false if there is none.
   bool Overrule(const std::string& log, absl::Duration lately);
 
@@ -83,8 +85,8 @@ class Recovery {
     absl::Duration heard = {};  // by the steady clock
   };
 
-  // Notes the refusal, and returns whether an operator has accepted just this one.
-  bool IsOverruled(const std::string& log, uint64_t history);
+  bool IsOverruled(const std::string& log, uint64_t history) const;
+  void NoteRefusal(const std::string& log, uint64_t history);
   bool IsStranger(const index::ShardLog& shard, const History& own) const;
   bool GoesBack(const index::ShardLog& shard, Term term, const History& own) const;
   const index::Sighting* LastSeen(const std::string& shard) const;

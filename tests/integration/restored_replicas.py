@@ -32,6 +32,20 @@ def has_cluster(context, server):
     return int(history_in(target)["broker"]["cluster"], 16) != 0
 
 
+def swap_folders(context, servers):
+    for server in servers:
+        server.stop()
+    first = servers[0].data.rename(context.dir / "swapped")
+    servers[1].data.rename(servers[0].data)
+    first.rename(servers[1].data)
+    for server in servers:
+        server.launch()
+
+
+def await_stranger(cluster):
+    until(lambda: "of another cluster" in cluster.registry.run_ctl("cluster", "status").stdout, FILL_SECONDS, "why")
+
+
 def await_well(cluster):
     until(lambda: cluster.registry.run_ctl("cluster", "status").returncode == 0, FILL_SECONDS, "all is well")
 
@@ -121,23 +135,44 @@ def _(context):
     for broker in brokers:
         until(lambda one=broker: has_cluster(context, one), FILL_SECONDS, "the shard has stored its cluster")
 
-    def swap_folders():
-        for broker in brokers:
-            broker.stop()
-        first = brokers[0].data.rename(context.dir / "swapped")
-        brokers[1].data.rename(brokers[0].data)
-        first.rename(brokers[1].data)
-        for broker in brokers:
-            broker.launch()
-
-    swap_folders()
-    until(lambda: "of another cluster" in ours.registry.run_ctl("cluster", "status").stdout, FILL_SECONDS, "the cause")
-    swap_folders()
+    swap_folders(context, brokers)
+    await_stranger(ours)
+    swap_folders(context, brokers)
 
     for cluster, bodies in sent.items():
         await_well(cluster)
         same(set(cluster.receive("g", len(bodies))), bodies, "messages")
     check("only-theirs" not in ours.ctl("topic", "list"), "our topics")
+
+
+@case("restored replicas: running brokers take nothing from the offset service of another cluster, and give it nothing")
+def _(context):
+    ours, theirs = Cluster(context, offsets=1, brokers=3), Cluster(context, offsets=1, brokers=1)
+    ours.ctl("topic", "create", "t", "--queues", 1)
+    ours.ctl("topic", "create", "deleted-there", "--queues", 1)
+    theirs.ctl("topic", "create", "t", "--queues", 2)
+    theirs.ctl("topic", "create", "only-theirs")
+    theirs.ctl("topic", "create", "deleted-there")
+    theirs.ctl("topic", "delete", "deleted-there", "--force")
+    sent = {ours: ours.send(2, "ours"), theirs: theirs.send(2, "theirs")}
+    for broker in ours.brokers + theirs.brokers:
+        until(lambda one=broker: has_cluster(context, one), FILL_SECONDS, "the shard has stored its cluster")
+    exports = {cluster: cluster.ctl("export") for cluster in sent}
+    services = [ours.offsets[0], theirs.offsets[0]]
+
+    swap_folders(context, services)
+    for cluster in sent:
+        await_stranger(cluster)
+    swap_folders(context, services)
+
+    for cluster, bodies in sent.items():
+        await_well(cluster)
+        same(cluster.ctl("export"), exports[cluster], "the topics and groups")
+        same(set(cluster.receive("g", len(bodies))), bodies, "messages")
+    for _ in ours.brokers:  # The followers have heard the wrong service too.
+        ours.ctl("shard", "transfer", "shard-0")
+        ours.ctl("send", "deleted-there", "it is still here")
+    await_well(ours)
 
 
 @case("restored replicas: one gives way to an intact majority that starts just after it")

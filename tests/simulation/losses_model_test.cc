@@ -52,6 +52,7 @@ enum class Fault {
   kEndlessWait,   // A restored shard never hears all names, however often it asks.
   kNoNewHistory,  // A restored log keeps the history of its backup.
   kNoSightings,   // The logs have a format that does not store them.
+  kNamelessCalls,  // The service judges a shard only by its claims.
 };
 
 class LossesRun {
@@ -65,6 +66,7 @@ class LossesRun {
     for (size_t shard = 0; shard < kShards; ++shard) {
       links_[shard] = std::make_unique<SwitchedLink>(*timers_, GrowingCluster::NameOf(shard));
       links_[shard]->Connect(&cluster_.offsets());
+      if (fault == Fault::kNamelessCalls) links_[shard]->IgnoreIntroductions();
       cluster_.AddShard(links_[shard].get(), links_[shard].get());
     }
     Settle();
@@ -124,7 +126,7 @@ class LossesRun {
   }
 
   void Step() {
-    const uint64_t dice = Below(106);
+    const uint64_t dice = Below(107);
     const size_t shard = Below(kShards);
     const std::string name = kNames[Below(std::size(kNames))];
     const DeletedRef::Kind kind = Below(2) == 0 ? DeletedRef::kTopic : DeletedRef::kGroup;
@@ -144,6 +146,7 @@ class LossesRun {
     if (dice < 99) return StartServiceOnReplacedFolder();
     if (dice < 100) return StartOnForeignFolder(shard);
     if (dice < 101) return StartOnSnapshot(shard);
+    if (dice < 102) return StartServiceOnForeignFolder();
     Settle();
   }
 
@@ -465,19 +468,59 @@ class LossesRun {
     CheckIsRefused(shard, TakeSnapshot(foreign.files(shard), foreign.log_dir()), address, "a stranger serves");
   }
 
-  void StartServiceOnReplacedFolder() {
-    if (replaced_service_.empty() || !HasHistories()) return;
-    Settle();
-    Tell("start the service on the folder from before its restore");
-    const Volume own = RestartService(replaced_service_, As::kLeft);
+  // The rows of all topics and groups, in the indexes of the shards.
+  std::vector<std::string> Copies() {
+    std::vector<std::string> rows;
+    for (size_t shard = 0; shard < kShards; ++shard) {
+      for (const auto& [from, to] : {std::pair("g", "h"), std::pair("t", "u")}) {
+        for (const auto row = cluster_.kv(shard).Scan(from, to); row->Valid(); row->Next())
+          rows.emplace_back(index::DecodeStored(row->value()).value().body);
+      }
+    }
+    return rows;
+  }
+
+  // The shards keep running, or one restarts. Returns the status of the wrong service.
+  offset::OffsetStatus CheckServiceIsRefused(const Volume& volume, const char* otherwise) {
+    const std::vector<std::string> copies = Copies();
+    const Volume own = RestartService(volume, As::kLeft);
+    const offset::OffsetState::Sizes had = cluster_.service().Status().sizes;
     if (Below(2) == 0) cluster_.Kill(0);
     if (!cluster_.runs(0)) cluster_.Launch(0);
     cluster_.Pass(absl::Seconds(40));
     const offset::OffsetStatus status = cluster_.service().Status();
-    if (!status.losses.contains("offset") || status.claims > 0)
-      Fail("goes back: the service has taken ", status.claims, " claims, and names ", status.losses.size(), " losses");
+    if (status.claims > 0) Fail(otherwise, ": the service has taken a claim");
+    if (Copies() != copies) Fail(otherwise, ": a shard has taken definitions");
+    if (status.definition_changes > 0 && (status.sizes.topics > had.topics || status.sizes.groups > had.groups))
+      Fail(otherwise, ": the service has taken definitions");
     RestartService(own, As::kLeft);
     Settle();
+    return status;
+  }
+
+  void StartServiceOnReplacedFolder() {
+    if (replaced_service_.empty() || !HasHistories()) return;
+    Settle();
+    Tell("start the service on the folder from before its restore");
+    if (!CheckServiceIsRefused(replaced_service_, "goes back").losses.contains("offset"))
+      Fail("goes back: the service does not name its loss");
+  }
+
+  // Its topics and groups have our names, and it has deleted one of each.
+  void StartServiceOnForeignFolder() {
+    if (!HasHistories()) return;
+    Settle();
+    Tell("start the service of another cluster");
+    GrowingCluster foreign(cluster_.random().Next(), Options());
+    while (foreign.size() < kShards) foreign.AddShard();
+    foreign.Pass(cluster_.now() - foreign.now());
+    offset::OffsetNode& service = foreign.service();
+    for (const char* const name : kNames)
+      FULMAR_CHECK(service.Ensure({.name = name, .queues = 2}).ok() && service.EnsureGroup(name).ok());
+    FULMAR_CHECK(service.DeleteTopic(kNames[0]).ok() && service.DeleteGroup(kNames[1]).ok());
+    foreign.Pass(absl::Seconds(5));
+    if (!CheckServiceIsRefused(TakeSnapshot(service.files(), service.options().log.dir), "mixed up").losses.empty())
+      Fail("mixed up: the service of another cluster names a loss");
   }
 
   // Only what the service has stored can reveal this loss. The operator then restores the same snapshot.
@@ -704,6 +747,8 @@ TEST(LossesModelTest, AReturnIsFoundIfARestoreBeginsNoHistory) {
 TEST(LossesModelTest, AnUnnoticedLossIsFoundIfNoSightingIsStored) {
   EXPECT_TRUE(IsFound("unnoticed", Fault::kNoSightings));
 }
+
+TEST(LossesModelTest, AMixUpIsFoundIfOnlyClaimsNameTheirShard) { EXPECT_TRUE(IsFound("mixed up", Fault::kNamelessCalls)); }
 
 TEST(LossesModelTest, AnEndlessWaitIsFound) { EXPECT_TRUE(IsFound("stands still", Fault::kEndlessWait)); }
 

@@ -76,7 +76,7 @@ void OffsetLink::AskNewer(std::function<void(offset::OffsetCore&, index::Done<T>
   });
 }
 
-void OffsetLink::Introduce(index::ShardLog& shard) const {
+void OffsetLink::Complete(index::ShardLog& shard) const {
   shard.address = address_;
   if (!IsOlder(self_) && !IsOlder(Target())) return;
   shard.format_version = shard.newest_format_version = kFirstFormatVersion;
@@ -84,7 +84,7 @@ void OffsetLink::Introduce(index::ShardLog& shard) const {
 }
 
 void OffsetLink::Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) {
-  Introduce(shard);
+  Complete(shard);
   using Progress = std::vector<index::QueueProgress>;
   const absl::Duration takes = world_.random.Next() % 2 == 0 ? kLongClaim : absl::ZeroDuration();
   Ask<Progress>(
@@ -106,13 +106,19 @@ void OffsetLink::Claim(index::ShardLog shard, Term term, index::Done<std::vector
       });
 }
 
+void OffsetLink::ReadAll(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) {
+  if (IsOlder(self_) || IsOlder(Target())) return Claim(std::move(shard), term, std::move(done));
+  Complete(shard);
+  Ask<std::vector<index::QueueProgress>>([shard, term](offset::OffsetCore& core, auto answer) { core.ReadAll(shard, term, std::move(answer)); }, std::move(done));
+}
+
 void OffsetLink::ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) {
-  Introduce(shard);
+  Complete(shard);
   AskNewer<std::vector<index::QueueProgress>>([=](offset::OffsetCore& core, auto answer) { core.ReadGroup(shard, term, group, std::move(answer)); }, std::move(done));
 }
 
 void OffsetLink::Write(index::ShardLog shard, Term term, std::vector<index::QueueProgress> entries, index::DoneStatus done) {
-  Introduce(shard);
+  Complete(shard);
   if (world_.may_go_back && std::ranges::any_of(entries, [](const index::QueueProgress& entry) { return entry.counts.has_value(); }))
     world_.history.Problem("progress is written in a version that the older program cannot read");
   if (world_.mistakes.progress_is_dropped) entries.clear();
@@ -128,7 +134,7 @@ void OffsetLink::Write(index::ShardLog shard, Term term, std::vector<index::Queu
 }
 
 void OffsetLink::Renew(index::ShardLog shard, Term term, index::StoreMark seen, index::Done<index::StoreMark> done) {
-  Introduce(shard);
+  Complete(shard);
   Ask<index::StoreMark>([=](offset::OffsetCore& core, auto answer) { core.Renew(shard, term, seen, std::move(answer)); }, std::move(done));
 }
 

@@ -20,6 +20,7 @@ class OffsetLink final : public index::ProgressStore, public index::DefinitionSt
   OffsetLink(World& world, uint64_t self, common::Executor& executor, std::function<std::vector<uint64_t>()> replicas);
 
   void Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
+  void ReadAll(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) override;
   void ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) override;
   void Write(index::ShardLog shard, Term term, std::vector<index::QueueProgress> entries, index::DoneStatus done) override;
   void Renew(index::ShardLog shard, Term term, index::StoreMark seen, index::Done<index::StoreMark> done) override;
@@ -54,7 +55,7 @@ class OffsetLink final : public index::ProgressStore, public index::DefinitionSt
   uint64_t Target() const;
   bool IsOlder(uint64_t machine) const;
   // As the offset service gets it.
-  void Introduce(index::ShardLog& shard) const;
+  void Complete(index::ShardLog& shard) const;
   void PollSubscriptions(const std::weak_ptr<Poll>& poll);
   void RunPoll(const std::shared_ptr<Poll>& poll);
 

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -37,8 +38,17 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
   // So many of the next watches get no answer, not even an error.
   void IgnoreWatches(int count) { watches_to_ignore_ = count; }
 
+  // A planted fault: only the calls about progress name their shard.
+  void IgnoreIntroductions() { ignores_introductions_ = true; }
+
+  void Introduce(index::ShardLog shard, Term term) override {
+    if (!ignores_introductions_) caller_ = {std::move(shard), term};
+  }
   void Claim(index::ShardLog shard, Term term, index::Done<Progress> done) override {
     Pass(&Core::Claim, std::move(done), FromHere(shard), term);
+  }
+  void ReadAll(index::ShardLog shard, Term term, index::Done<Progress> done) override {
+    Pass(&Core::ReadAll, std::move(done), FromHere(shard), term);
   }
   void Write(index::ShardLog shard, Term term, Progress entries, index::DoneStatus done) override {
     Pass(&Core::Write, std::move(done), FromHere(shard), term, entries);
@@ -103,8 +113,18 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
 
     void Open() {
       real_.reset();
+      attempt_ = std::make_shared<bool>();
       if (link_.core_ == nullptr || is_ignored_) return;
-      real_ = link_.core_->WatchDefinitions(since_, [this](index::DefinitionEvent event) { hear_(std::move(event)); });
+      link_.Check([this, attempt = std::weak_ptr(attempt_)](const absl::Status& status) {
+        if (attempt.expired()) return;
+        if (status.ok()) {
+          real_ = link_.core_->WatchDefinitions(since_, [this](auto event) { hear_(std::move(event)); });
+          return;
+        }
+        link_.timers_.After(absl::Seconds(1), [this, attempt] {
+          if (!attempt.expired()) Open();
+        });
+      });
     }
 
    private:
@@ -112,6 +132,7 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
     const uint64_t since_;
     const bool is_ignored_;
     absl::AnyInvocable<void(index::DefinitionEvent)> hear_;
+    std::shared_ptr<bool> attempt_;  // It lives as long as the answer to the last Open() counts.
     std::unique_ptr<Watch> real_;
   };
 
@@ -120,6 +141,8 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
     return shard;
   }
 
+  void Check(index::DoneStatus done) { core_->CheckCaller(caller_.first, caller_.second, std::move(done)); }
+
   template <class Method, class Result, class... Arguments>
   void Pass(Method method, absl::AnyInvocable<void(Result) &&> done, const Arguments&... arguments) {
     const auto waiting = std::make_shared<absl::AnyInvocable<void(Result) &&>>(std::move(done));
@@ -127,12 +150,21 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
       if (*waiting != nullptr) std::exchange(*waiting, nullptr)(std::move(result));
     };
     timers_.After(absl::Seconds(1), [answer] { answer(absl::UnavailableError("the offset service does not answer")); });
-    if (core_ != nullptr) (core_->*method)(arguments..., answer);
+    if (core_ == nullptr) return;
+    if constexpr ((std::is_same_v<Arguments, index::ShardLog> || ...)) {
+      (core_->*method)(arguments..., answer);
+    } else {
+      Check([core = core_, method, arguments..., answer](const absl::Status& status) {
+        status.ok() ? (core->*method)(arguments..., answer) : answer(status);
+      });
+    }
   }
 
   common::Executor& timers_;
   std::string address_;
   Core* core_ = nullptr;
+  std::pair<index::ShardLog, Term> caller_{"", Term()};
+  bool ignores_introductions_ = false;
   int watches_to_ignore_ = 0;
   std::vector<LinkWatch*> watches_;
 };

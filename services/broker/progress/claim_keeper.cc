@@ -118,10 +118,6 @@ void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
   next_renewal_ = life_.After(has_news ? absl::ZeroDuration() : kPeriod, [this] { Renew(); });
   if (absl::IsAborted(mark.status()) || absl::IsFailedPrecondition(mark.status()))
     return reactions_.refused(mark.status());
-  // It may know this term from a claim that only asked for readers, and then lacks what a whole claim writes.
-  if (mark.ok() && seen_.term != Term() &&
-      KinshipOf({mark->history, mark->term}, {seen_.history, seen_.term}) != Kinship::kSame)
-    return reactions_.refused(absl::AbortedError("the offset service has another history, and the shard claims again"));
   unanswered_ = mark.ok() ? 0 : unanswered_ + 1;
   if (unanswered_ == kUnansweredUntilLost) reactions_.lost();
   if (!mark.ok()) return;

@@ -79,7 +79,7 @@ void TopicReaders::OnTopics(const std::vector<std::string>& names) {
     if (topic != nullptr && !KnowsAllOf(*topic)) AskAfter(2 * context_.options.progress_flush_interval);
     if (topic == nullptr || !IsAlsoElsewhere(*topic) || HasAskedFor(*topic)) continue;  // retention repeats definitions
     consumers_.Arrives(*topic, Consumers::Since::kNow);
-    AskAfter(std::max(kAskForReadersAgain, 2 * context_.options.progress_flush_interval));  // one claim for many topics
+    AskAfter(std::max(kAskForReadersAgain, 2 * context_.options.progress_flush_interval));  // one call for many topics
   }
 }
 
@@ -125,7 +125,8 @@ void TopicReaders::Ask() {
     Slices::Run(context_, life_.watch(), common::Work::kGroups, std::move(sift));
   };
   if (!context_.MayServe()) return take(absl::UnavailableError("another replica may lead"));
-  context_.env.progress.Claim(context_.Self(), context_.term, life_.OnShard<absl::StatusOr<Claimed>>(std::move(take)));
+  context_.env.progress.ReadAll(context_.Self(), context_.term,
+                                life_.OnShard<absl::StatusOr<Claimed>>(std::move(take)));
 }
 
 void TopicReaders::Take(const Claimed& claimed, Versions asked_for) {

@@ -15,7 +15,7 @@ namespace fulmar::broker {
 
 // In topics that are on several shards or keep unconsumed messages, gives a place to the groups and broadcast clients
 // that have read them only on other shards, or on a lost log of this one. The answer to a claim names these groups, so
-// the leader repeats its claim when such a topic arrives or changes, and when a group without a place here turns out to
+// the leader reads it again when such a topic arrives or changes, and when a group without a place here turns out to
 // read elsewhere. Borrows: everything given. Threads: the shard's. Leader only.
 class TopicReaders {
  public:

@@ -77,6 +77,8 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void CloseLocally(bool complete);
 
   void Keep(std::unique_ptr<Kept> kept) { kept_ = std::move(kept); }
+  // On the loop: the client has gone. A reactor that is made only now would get no OnCancel().
+  bool is_closed() const { return closed_; }
   // From OnDone(): whether all of the answer has left.
   bool is_complete() const { return complete_; }
   // Counts what `message` takes once it is parsed, for as long as the call lasts. False: it is too much, and the call has been ended.

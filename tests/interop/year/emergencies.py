@@ -9,6 +9,7 @@ import subprocess
 import time
 
 import faults
+import server
 from context import SECONDS, check, wait_until
 from launcher import free_port
 
@@ -196,6 +197,42 @@ def fill_disks(operator):
     wait_until(lambda: not site.try_once("send", "relief", "body").returncode, "no room is freed", FREES_SECONDS)
 
 
+def attach_wrong_volume(operator):
+    """The offset service starts on the folder of another cluster, whose topics and groups have the same names."""
+    cluster = operator.cluster
+    service = next(one for one in cluster.processes if one.role == "offset")
+    other = server.Cluster("gateway", cluster.binaries, cluster.directory / f"other-{time.monotonic_ns()}")
+    theirs = next(one for one in other.processes if one.role == "offset")
+
+    def has_cluster(data):
+        target = other.directory / f"backup-{time.monotonic_ns()}"
+        operator.offline("backup", "--data", data, "--to", target)
+        logs = json.loads(max((target / "generations").glob("*.json")).read_text())["logs"].values()
+        return all(int(one.get("history", {}).get("cluster", "0"), 16) for one in logs)
+
+    try:
+        other.start()
+        other.await_registries()
+        for topic in operator.site.ask("topic", "list"):
+            if not topic["name"].startswith("%"):
+                other.create_topic(topic["name"], queues=1)
+        for process in other.processes + cluster.processes:
+            if process.role != "registry":
+                wait_until(lambda one=process: has_cluster(one.data), "a log does not store its cluster")
+    finally:
+        other.close()
+    service.stop(SECONDS)
+    own = service.data.rename(service.data.with_suffix(".own"))
+    theirs.data.rename(service.data)
+    service.start()
+    wait_until(lambda: "of another cluster" in operator.site.run("cluster", "status").stdout, "no shard is refused")
+    service.stop(SECONDS)
+    shutil.rmtree(service.data)
+    own.rename(service.data)
+    operator.start(service)
+    check("data_lost" not in operator.troubles(), "the status reports a loss, although there was none")
+
+
 def drain_shard(operator):
     """If a team has added the second one. Its topics leave it, and stay away when the drain is cancelled."""
     shard = next((one for one in operator.cluster.processes if one.name == "shard-1"), None)
@@ -219,6 +256,7 @@ def draw(mode, long, has_own_world, random):
     if not long:
         return [random.choice(quick)]
     slow = {"standalone": [restore], "peers": [replace_machine, restore, lose_majority]}.get(mode, [drain_shard])
+    slow += [attach_wrong_volume] * (mode in ("gateway", "split"))
     slow += [fail_writes] + [set_clock_ahead] * (mode in ("peers", "replicas"))
     drawn = random.sample(quick + slow, len(quick + slow))
     return drawn + [fill_disks] * (has_own_world and mode in ("standalone", "peers"))
