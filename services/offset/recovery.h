@@ -44,9 +44,9 @@ class Recovery {
   // A leader has all that earlier ones have answered for, unless it was started with other data.
   bool BeganBelow(LogPosition position) const { return leads_from_ < position; }
 
-  // Whether the histories of the shard and of the service (`own`) belong together, or an operator has accepted that they
-  // do not. Every call of a shard must pass this before it has any effect.
-  // Errors: Unavailable (the shard has seen `own` replaced), FailedPrecondition (any other mismatch).
+  // Whether the histories of the shard and of the service (`own`) belong together, or an operator has accepted that
+  // they do not. Every call of a shard must pass this before it has any effect. Errors: Unavailable (the shard has seen
+  // `own` replaced), FailedPrecondition (any other mismatch).
   absl::Status CheckHistories(const index::ShardLog& shard, Term term, const History& own) const;
   // The same for the shard's leader, whose refusal is noted for Overrule().
   absl::Status Admit(const index::ShardLog& shard, Term term, const History& own);

@@ -49,9 +49,9 @@ enum class Fault {
   kNone,
   kNoWaitAfterLoss,  // In these two, the operator gives up every shard that the service would wait for.
   kNoWaitForNames,
-  kEndlessWait,   // A restored shard never hears all names, however often it asks.
-  kNoNewHistory,  // A restored log keeps the history of its backup.
-  kNoSightings,   // The logs have a format that does not store them.
+  kEndlessWait,    // A restored shard never hears all names, however often it asks.
+  kNoNewHistory,   // A restored log keeps the history of its backup.
+  kNoSightings,    // The logs have a format that does not store them.
   kNamelessCalls,  // The service judges a shard only by its claims.
 };
 
@@ -748,7 +748,9 @@ TEST(LossesModelTest, AnUnnoticedLossIsFoundIfNoSightingIsStored) {
   EXPECT_TRUE(IsFound("unnoticed", Fault::kNoSightings));
 }
 
-TEST(LossesModelTest, AMixUpIsFoundIfOnlyClaimsNameTheirShard) { EXPECT_TRUE(IsFound("mixed up", Fault::kNamelessCalls)); }
+TEST(LossesModelTest, AMixUpIsFoundIfOnlyClaimsNameTheirShard) {
+  EXPECT_TRUE(IsFound("mixed up", Fault::kNamelessCalls));
+}
 
 TEST(LossesModelTest, AnEndlessWaitIsFound) { EXPECT_TRUE(IsFound("stands still", Fault::kEndlessWait)); }
 

@@ -165,17 +165,20 @@ std::string EncodeTime(absl::Time now) {
 }
 
 common::OutBytes EncodeBatch(const BatchHead& head, std::span<const Delivered> messages) {
-  size_t most = head.handle.size() + head.shard.size() + 48;
+  constexpr std::string_view kRoomForHead = "......";  // a tag and a length
+  size_t most = kRoomForHead.size() + head.handle.size() + head.shard.size() + 48;
   for (const Delivered& message : messages) most += message.record.size();
   ::fulmar::wire::Builder batch = BuilderForAnswer(most);
+  batch.Raw(kRoomForHead);
   batch.Bytes(stream::v1::Batch::kHandleFieldNumber, head.handle);
   batch.Bytes(stream::v1::Batch::kShardFieldNumber, head.shard);
   WriteBatchMessages(stream::v1::Batch::kMessagesFieldNumber, messages, head.name_space, batch);
-  common::OutBytes out;
-  Writer(out.head).Head(ConsumeResponse::kBatchFieldNumber, batch.size());
+  std::string field;
+  Writer(field).Head(ConsumeResponse::kBatchFieldNumber, batch.size() - kRoomForHead.size());
+  const size_t begin = kRoomForHead.size() - field.size();
+  batch.Overwrite(begin, field);
   WriteShardTime(batch, head.now);
-  out.body = std::move(batch).Share();
-  return out;
+  return {.head = {}, .body = std::move(batch).Share().Sub(begin, std::string_view::npos)};
 }
 
 }  // namespace fulmar::broker

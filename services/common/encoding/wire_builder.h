@@ -72,6 +72,8 @@ class Builder {
   }
   void EndAt(const char* end) { size_ = static_cast<size_t>(end - buffer_.get()); }
 
+  // Replaces bytes that are written already.
+  void Overwrite(size_t at, std::string_view bytes) { PutBytes(buffer_.get() + at, bytes); }
   // Bytes that are encoded already.
   [[gnu::always_inline]] void Raw(std::string_view bytes) { EndAt(PutBytes(Room(bytes.size()), bytes)); }
   void Varint(uint64_t value) { EndAt(PutVarint(Room(kMostHeadBytes), value)); }

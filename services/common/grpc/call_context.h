@@ -29,7 +29,7 @@ class CallContext {
   bool is_certified() const { return is_certified_; }
   // Who makes the call, and what he may do. Everything, where nobody is asked who he is.
   const security::Caller& caller() const { return caller_; }
-  // The call came through RpcDispatcher::CallLocally().
+  // The call comes from this process, and has no connection.
   bool is_local() const { return is_local_; }
   // Its method is one that the right `view` allows, or one that needs no right.
   bool only_views() const { return only_views_; }

@@ -79,12 +79,6 @@ void GrpcServer::AddToEachLoop(const RpcService& service) {
   parts_.ForEach([&](Part& part) { part.dispatcher.Add(service, addressee_); });
 }
 
-std::unique_ptr<Socket> GrpcServer::ConnectToItself(const EventLoop& loop) {
-  auto [client, server] = Socket::Pair();
-  if (server != nullptr) parts_.of(loop).connections.Add(std::move(server), nullptr);
-  return std::move(client);
-}
-
 void GrpcServer::Deal(std::unique_ptr<Socket> socket, std::shared_ptr<void> counted) {
   Part* fewest = &parts_.first();
   parts_.ForEach([&fewest](Part& part) {

@@ -39,8 +39,6 @@ class GrpcServer {
   void AddService(const RpcService& service);
   // The services that are added from now on belong to this addressee, as RpcDispatcher::Add() says.
   void AddServicesFor(std::string addressee) { addressee_ = std::move(addressee); }
-  // A connection to this server that does not leave the process. `loop` serves it. Null: errno says why not. Any thread.
-  std::unique_ptr<Socket> ConnectToItself(const EventLoop& loop);
   // Before Start(): connections of RocketMQ's classic clients go to `take`, as Listener says. Without it the server speaks HTTP/2 only.
   void TakeClassic(Listener::OnConnection take) { take_classic_ = std::move(take); }
   // Where it listens, with the ports that it has got.

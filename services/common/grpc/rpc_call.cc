@@ -78,6 +78,24 @@ void ServerCall::OnData(std::string_view bytes) {
   CountRequest();
 }
 
+void ServerCall::WriteLocally(SharedBytes request) {
+  if (finishing_ || status_sent_ || is_refused_ || closed_) return;
+  local_->unread_bytes += request.size();
+  local_->requests.push_back(std::move(request));
+  Deliver();
+}
+
+MessageReader::Result ServerCall::NextRequest(std::string_view& message) {
+  if (local_ == nullptr) return reader_.Next(message);
+  if (local_->requests.empty()) return MessageReader::Result::kMore;
+  if (local_->requests.front().size() > reader_.max_message_bytes()) return MessageReader::Result::kTooLarge;
+  local_->last_request = std::move(local_->requests.front());
+  local_->requests.pop_front();
+  message = local_->last_request.view();
+  local_->unread_bytes -= message.size();
+  return MessageReader::Result::kMessage;
+}
+
 void ServerCall::CountRequest() {
   const size_t now = reader_.kept_bytes() + parsed_;
   if (now == charged_) return;
@@ -149,7 +167,7 @@ void ServerCall::Deliver() {
     refusing_ = false;
   };
   std::string_view message;
-  switch (reader_.Next(message)) {
+  switch (NextRequest(message)) {
     case MessageReader::Result::kMore:
       // Only now: with new room for each message that is read, a client could pile up small ones without end.
       Consumed(std::exchange(unread_, 0));
@@ -168,12 +186,14 @@ void ServerCall::Deliver() {
   if (std::exchange(wanted_, Wanted::kNothing) == Wanted::kRequest) {
     begun_ = true;
     parsed_ = message.size();  // the handler keeps about that
-    if (std::exchange(begin_, nullptr)(message)) return;
-    reject(grpc::StatusCode::UNIMPLEMENTED, errors::BadRequest(status_sent_ ? status_.error_message() : "this is not a valid request of this method"));
-    Finish(status_);
+    if (!std::exchange(begin_, nullptr)(message)) {
+      reject(grpc::StatusCode::UNIMPLEMENTED, errors::BadRequest(status_sent_ ? status_.error_message() : "this is not a valid request of this method"));
+      Finish(status_);
+    }
   } else {
     reactor_->OnReadDone(reactor_->Take(message));
   }
+  if (local_ != nullptr) local_->last_request = {};
 }
 
 // Nothing more will come.
@@ -190,7 +210,6 @@ void ServerCall::SendHeadersOnce() {
 }
 
 bool ServerCall::PrepareToSend(size_t bytes) {
-  if (local_ != nullptr) return true;
   if (gave_way_ && begun_) return false;  // it is being reset
   if (bytes > kSmallBytes && IsTooMuchHeld()) {
     gave_way_ = true;
@@ -202,17 +221,17 @@ bool ServerCall::PrepareToSend(size_t bytes) {
 }
 
 void ServerCall::SendMessage(OutBytes message) {
+  if (local_ != nullptr) return closed_ ? void() : local_->caller->OnMessage(std::move(message));
   if (!PrepareToSend(message.size())) return;
   const auto size = static_cast<uint32_t>(message.size());
   const std::array<char, 5> head = {0, static_cast<char>(size >> 24), static_cast<char>(size >> 16), static_cast<char>(size >> 8), static_cast<char>(size)};
-  if (local_ == nullptr) return SendBody({head.data(), head.size()}, std::move(message));
-  local_->response.append(head.data(), head.size()).append(message.head).append(message.body.view());
+  SendBody({head.data(), head.size()}, std::move(message));
 }
 
 void ServerCall::SendStatus(grpc::Status status) {
   if (std::exchange(status_sent_, true)) return;
   status_ = std::move(status);
-  if (local_ != nullptr) return React(&ServerCall::EndLocally);
+  if (local_ != nullptr) return closed_ ? void() : local_->caller->OnEnd(status_, context_);
   if (std::string fields = status_.error_details(); !fields.empty()) context_.AddTrailingMetadata(kReasonTrailer, std::move(fields));
   if (headers_sent_) return SendEnd();
   Http2Fields fields = {kOk, kGrpc};
@@ -257,10 +276,9 @@ void ServerCall::WriteFramed(SharedBytes messages) {
   if (finishing_) return;
   writing_ = true;
   if (closed_) return React(&ServerCall::EndWriting);
-  if (status_sent_ || !PrepareToSend(messages.size())) return;
-  if (local_ == nullptr) return SendBody({}, {.head = {}, .body = std::move(messages)});
-  local_->response.append(messages.view());
-  React(&ServerCall::OnBodySent);
+  if (status_sent_) return;
+  if (local_ != nullptr) return local_->caller->OnFramed(std::move(messages));
+  if (PrepareToSend(messages.size())) SendBody({}, {.head = {}, .body = std::move(messages)});
 }
 
 void ServerCall::OnBodySent() {
@@ -304,16 +322,10 @@ void ServerCall::Answer(std::vector<OutBytes> parts) {
 
 // --- The end.
 
-void ServerCall::EndLocally() {
-  if (closed_) return;
-  LocalDone done = std::exchange(local_->done, nullptr);
-  if (status_.ok()) std::move(done)(std::move(local_->response));
-  else std::move(done)(FromGrpc(status_.error_code(), status_.error_message(), status_.error_details()));
-}
-
 void ServerCall::CloseLocally(bool complete) {
   if (closed_) return;
-  local_->done = nullptr;
+  const std::shared_ptr<LocalCaller> caller = std::move(local_->caller);
+  local_->requests.clear();
   OnClosed(complete);
 }
 

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -15,6 +16,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "services/common/grpc/call_context.h"
+#include "services/common/grpc/local_caller.h"
 #include "services/common/grpc/message_reader.h"
 #include "services/common/http2/http2_stream.h"
 #include "services/common/threads/event_loop.h"
@@ -56,13 +58,13 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   EventLoop& first_loop() const;
   RpcDispatcher& dispatcher() const { return dispatcher_; }
   // While a raw handler has the request: the same bytes, to keep them beyond. As MessageReader::Own().
-  SharedBytes OwnRequest() { return reader_.Own(); }
+  SharedBytes OwnRequest() { return local_ != nullptr ? local_->last_request : reader_.Own(); }
 
   // One read at a time. Writes, and the end, go out in order; what waits counts as memory for clients.
   void SendInitialMetadata();
   void Read();
   void Write(OutBytes message);
-  void WriteFramed(SharedBytes messages);  // whole messages, each after its prefix of 5 bytes. On the loop
+  void WriteFramed(SharedBytes messages);  // each after its prefix of 5 bytes; the next write may continue the last one. On the loop
   void Finish(grpc::Status status);
   // The end of a unary call. `answer` runs on the loop, just before its bytes leave.
   void FinishWith(std::function<OutBytes()> answer);
@@ -73,7 +75,14 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void Cancel();
   // The same for all calls of its connection, which is closed.
   void Disconnect();
-  // Of a call from RpcDispatcher::OpenLocally(): nobody waits for it any more. `complete`: its answer has left this process. On the loop; twice is fine.
+
+  // For the LocalCaller, on the loop. The handler may react inside these. A message is not copied.
+  void WriteLocally(SharedBytes request);
+  void EndWritingLocally() { OnDataEnd(); }
+  size_t unread_bytes() const { return local_->unread_bytes; }
+  // It has taken all messages so far, and the handler may write more.
+  void OnTakenLocally() { OnBodySent(); }
+  // Nobody waits for the call any more, which cancels it unless it has ended. `complete`: its whole answer was taken. Twice is fine.
   void CloseLocally(bool complete);
 
   void Keep(std::unique_ptr<Kept> kept) { kept_ = std::move(kept); }
@@ -90,8 +99,10 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   enum class Wanted { kNothing, kRequest, kMessage };
   // Takes the place of the connection.
   struct Local {
-    LocalDone done;
-    std::string response;  // each message after its prefix
+    std::shared_ptr<LocalCaller> caller;  // null: the call is closed
+    std::list<SharedBytes> requests;      // that are not read yet
+    size_t unread_bytes = 0;
+    SharedBytes last_request;  // while the handler has it
   };
 
   // Http2Stream.
@@ -118,6 +129,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   // Runs `reaction` on the loop, not inside the operation that makes it due.
   void React(void (ServerCall::*reaction)());
   void Deliver();
+  MessageReader::Result NextRequest(std::string_view& message);
   void EndReading();
   void EndWriting();
   // Sends the headers. False: there is no memory for so many bytes, and the call is being reset.
@@ -125,7 +137,6 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void SendHeadersOnce();
   void SendMessage(OutBytes message);
   void SendStatus(grpc::Status status);
-  void EndLocally();
   void MaybeRelease();
   // Brings the count of what is held for this call's requests up to date, and ends it if that is much and there is no room for it.
   void CountRequest();
@@ -219,7 +230,7 @@ class ServerReactor {
  protected:
   ServerCall& call() const { return *call_; }
   // Inside Take() only: the message, to keep it beyond. As MessageReader::Own().
-  SharedBytes Own() { return call_->reader_.Own(); }
+  SharedBytes Own() { return call_->OwnRequest(); }
 
  private:
   friend class ServerCall;

@@ -31,6 +31,35 @@ void DropContents(google::protobuf::Message& request) {
   }
 }
 
+// Collects the responses of a local call, each after its prefix.
+class WholeAnswer final : public LocalCaller {
+ public:
+  WholeAnswer(ServerCall& call, ServerCall::LocalDone done) : call_(call), done_(std::move(done)) {}
+
+  void OnMessage(OutBytes message) override {
+    const size_t size = message.size();
+    responses_ += {0, static_cast<char>(size >> 24), static_cast<char>(size >> 16), static_cast<char>(size >> 8), static_cast<char>(size)};
+    responses_ += message.head;
+    OnFramed(std::move(message.body));
+  }
+  void OnFramed(SharedBytes messages) override {
+    responses_ += messages.view();
+    call_.loop().Post([call = call_.shared_from_this()] { call->OnTakenLocally(); });
+  }
+  void OnEnd(const grpc::Status& status, const CallContext& /*context*/) override {
+    absl::StatusOr<std::string> answer = std::move(responses_);
+    if (!status.ok()) answer = FromGrpc(status.error_code(), status.error_message(), status.error_details());
+    call_.loop().Post([call = call_.shared_from_this(), done = std::move(done_), answer = std::move(answer)]() mutable {
+      if (!call->is_closed()) std::move(done)(std::move(answer));
+    });
+  }
+
+ private:
+  ServerCall& call_;
+  ServerCall::LocalDone done_;
+  std::string responses_;
+};
+
 absl::Status TooManyOpenCalls() { return errors::TooManyRequests("the server has too many open calls, try again later"); }
 
 }  // namespace
@@ -132,23 +161,35 @@ absl::StatusOr<std::shared_ptr<ServerCall>> RpcDispatcher::OpenLocally(const Loc
   return call->shared_from_this();
 }
 
+absl::StatusOr<std::shared_ptr<ServerCall>> RpcDispatcher::OpenLocally(absl::Span<const Http2Field> headers, std::string address, security::Caller user,
+                                                                       std::shared_ptr<LocalCaller> caller) {
+  auto* const call = static_cast<ServerCall*>(Accept());
+  if (call == nullptr) return TooManyOpenCalls();
+  BeginLocally(*call, headers, std::move(address), std::move(user), std::move(caller));
+  return call->shared_from_this();
+}
+
 void RpcDispatcher::BeginLocally(ServerCall& call, const LocalCall& local, ServerCall::LocalDone done) {
-  call.local_ = std::make_unique<ServerCall::Local>(ServerCall::Local{std::move(done), {}});
+  Http2Fields headers = {{":path", local.path}};
+  for (const auto& [name, value] : local.headers) headers.push_back({name, value});
+  BeginLocally(call, headers, local.address, local.caller, std::make_shared<WholeAnswer>(call, std::move(done)));
+  call.WriteLocally(SharedBytes(local.request));
+  call.EndWritingLocally();
+}
+
+void RpcDispatcher::BeginLocally(ServerCall& call, absl::Span<const Http2Field> headers, std::string address, security::Caller user,
+                                 std::shared_ptr<LocalCaller> caller) {
+  call.local_ = std::make_unique<ServerCall::Local>();
+  call.local_->caller = std::move(caller);
   CallContext& context = call.context();
-  context.AddHeader(":path", local.path);
-  for (const auto& [name, value] : local.headers) context.AddHeader(name, value);
-  context.Begin(local.address);
-  context.SetCaller(local.caller);
+  for (const auto& [name, value] : headers) context.AddHeader(name, value);
+  context.Begin(std::move(address));
+  context.SetCaller(std::move(user));
   context.is_local_ = true;
-  const auto found = methods_.find(local.path);
-  if (found == methods_.end()) return call.Finish({grpc::StatusCode::UNIMPLEMENTED, absl::StrCat("this server does not offer ", local.path)});
-  call.service_ = found->second.service;
-  Start(call, found->second);
-  const size_t size = local.request.size();
-  const char head[] = {0, static_cast<char>(size >> 24), static_cast<char>(size >> 16), static_cast<char>(size >> 8), static_cast<char>(size)};
-  call.OnData({head, sizeof head});
-  call.OnData(local.request);
-  call.OnDataEnd();
+  const Served* const served = Find(context);
+  if (served == nullptr) return call.Finish({grpc::StatusCode::UNIMPLEMENTED, absl::StrCat("this server does not offer ", context.Header(":path"))});
+  call.service_ = served->service;
+  Start(call, *served);
 }
 
 void RpcDispatcher::Begin(ServerCall& call) {

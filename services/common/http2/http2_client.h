@@ -100,8 +100,6 @@ class Http2Client {
     std::function<void()> locate = nullptr;
     // Hears of each connection that the server has greeted it, or why it has ended before that.
     std::function<void(const absl::Status&)> on_connect = nullptr;
-    // If set, it makes each new connection, and neither addresses nor `locate` are used. Null: errno says why it could not.
-    std::function<std::unique_ptr<Socket>()> open = nullptr;
   };
 
   // `name` is for texts of errors: "broker-0:8081".

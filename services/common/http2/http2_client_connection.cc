@@ -138,7 +138,7 @@ Http2ClientConnection::Http2ClientConnection(Http2Client& client) : client_(clie
 }
 
 void Http2ClientConnection::Locate() {
-  if (client_.options_.locate == nullptr || client_.options_.open != nullptr) return Connect(0);
+  if (client_.options_.locate == nullptr) return Connect(0);
   if (!std::exchange(locating_, true)) client_.options_.locate();
 }
 
@@ -158,11 +158,6 @@ void Http2ClientConnection::Connect(int problem) {
   wants_write_ = true;
   loop_.Cancel(connect_timer_);
   if (client_.options_.connect_timeout != absl::InfiniteDuration()) connect_timer_ = loop_.After(client_.options_.connect_timeout, [this] { OnConnectTimeout(); });
-  if (client_.options_.open != nullptr && socket_ == nullptr) {
-    socket_ = client_.options_.open();
-    if (socket_ != nullptr && loop_.Watch(socket_->fd(), EPOLLIN | EPOLLOUT, *this)) return;
-    problem = errno;
-  }
   while (next_address_ < client_.addresses_.size()) {
     Fd fd = BeginToConnect(client_.addresses_[next_address_++]);
     if (!fd.valid()) {

@@ -122,14 +122,6 @@ Socket::Socket(Fd fd, SslPtr ssl) : fd_(std::move(fd)), ssl_(std::move(ssl)) {
   SSL_set_bio(ssl_.get(), bio, bio);  // owns it
 }
 
-std::pair<std::unique_ptr<Socket>, std::unique_ptr<Socket>> Socket::Pair() {
-  int ends[2];
-  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends) != 0) return {};
-  std::pair pair(std::make_unique<Socket>(Fd(ends[0]), nullptr), std::make_unique<Socket>(Fd(ends[1]), nullptr));
-  pair.first->is_of_pair_ = pair.second->is_of_pair_ = true;
-  return pair;
-}
-
 Socket::Handshake Socket::ShakeHands() {
   ERR_clear_error();
   const int result = SSL_do_handshake(ssl_.get());
@@ -146,7 +138,6 @@ std::string Socket::HandshakeProblem() const {
 }
 
 bool Socket::is_certified() const {
-  if (is_of_pair_) return true;
   return ssl_ != nullptr && SSL_get0_peer_certificate(ssl_.get()) != nullptr && SSL_get_verify_result(ssl_.get()) == X509_V_OK;
 }
 

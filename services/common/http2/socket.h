@@ -42,8 +42,6 @@ class Socket {
   Socket(Fd fd, SslPtr ssl);
   Socket(const Socket&) = delete;
   Socket& operator=(const Socket&) = delete;
-  // Both ends of a connection within this process, which needs no TLS and counts as certified. Null: errno says why not.
-  static std::pair<std::unique_ptr<Socket>, std::unique_ptr<Socket>> Pair();
 
   int fd() const { return fd_.get(); }
   bool is_tls() const { return ssl_ != nullptr; }
@@ -83,7 +81,6 @@ class Socket {
   Fd fd_;
   std::string encrypted_;  // on its way out
   SslPtr ssl_;
-  bool is_of_pair_ = false;
 };
 
 }  // namespace fulmar::common

@@ -86,7 +86,7 @@ gateway::LinkEnv LinkEnvOf(Process& process, common::EventLoop& loop) {
           .access = &process.access(),
           .tls = [&process] { return process.own_tls(); },
           .own_broker = process.has_peers() ? process.advertised() : "",
-          .connect_to_own = [&process, &loop] { return process.server().ConnectToItself(loop); }};
+          .dispatcher = &process.server().dispatcher_of(loop)};
 }
 
 // Brokers announce themselves.

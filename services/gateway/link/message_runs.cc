@@ -31,10 +31,14 @@ bool MessageRuns::Add(std::string_view bytes) {
   std::string_view rest = bytes;
   while (FramedSize(rest) <= rest.size() && rest[0] == 0) rest.remove_prefix(FramedSize(rest));
   bytes.remove_suffix(rest.size());
-  if (!bytes.empty()) runs_.emplace_back(std::string(bytes));
+  if (!bytes.empty()) AddRun(common::SharedBytes(std::string(bytes)));
   if (!rest.empty() && rest[0] != 0) return false;
   Continue(rest);
   return true;
+}
+
+void MessageRuns::AddRun(common::SharedBytes run) {
+  if (!run.empty()) runs_.push_back({std::move(run)});
 }
 
 void MessageRuns::Continue(std::string_view& bytes) {
@@ -44,31 +48,31 @@ void MessageRuns::Continue(std::string_view& bytes) {
     const std::string_view piece = bytes.substr(0, wanted - partial_.size());
     partial_.append(piece);
     bytes.remove_prefix(piece.size());
-    if (partial_.size() == FramedSize(partial_))
-      return runs_.push_back(common::SharedBytes(std::exchange(partial_, {})));
+    if (partial_.size() == FramedSize(partial_)) return AddRun(common::SharedBytes(std::exchange(partial_, {})));
   }
 }
 
 std::string_view MessageRuns::front() const {
-  const std::string_view run = runs_.front().view();
-  return run.substr(kPrefixBytes, FramedSize(run) - kPrefixBytes);
+  const std::string_view run = runs_.front().bytes.view();
+  return runs_.front().has_prefixes ? run.substr(kPrefixBytes, FramedSize(run) - kPrefixBytes) : run;
 }
 
 std::optional<common::SharedBytes> MessageRuns::Next() {
   if (empty()) return std::nullopt;
-  common::SharedBytes& run = runs_.front();
-  const size_t size = FramedSize(run.view());
-  common::SharedBytes message = run.Sub(kPrefixBytes, size - kPrefixBytes);
-  run = run.Sub(size, run.size() - size);
+  common::SharedBytes& run = runs_.front().bytes;
+  const size_t begin = runs_.front().has_prefixes ? kPrefixBytes : 0, end = begin + front().size();
+  common::SharedBytes message = run.Sub(begin, end - begin);
+  run = run.Sub(end, run.size() - end);
   if (run.empty()) runs_.pop_front();
   return message;
 }
 
 std::optional<common::SharedBytes> MessageRuns::NextRun() {
   if (empty()) return std::nullopt;
-  common::SharedBytes run = std::move(runs_.front());
+  Run run = std::move(runs_.front());
   runs_.pop_front();
-  return run;
+  if (run.has_prefixes) return std::move(run.bytes);
+  return common::SharedBytes(PrefixOf(run.bytes.size()).append(run.bytes.view()));
 }
 
 }  // namespace fulmar::gateway

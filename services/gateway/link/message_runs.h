@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "services/common/base/bytes.h"
 
@@ -25,6 +26,10 @@ class MessageRuns {
  public:
   // False: a message is compressed, or this is no gRPC. Add nothing after that.
   bool Add(std::string_view bytes);
+  // These two copy nothing. The first takes messages with their prefixes. If it gets them in pieces that end inside a
+  // message, only NextRun() can take them. The second takes one message without its prefix.
+  void AddRun(common::SharedBytes run);
+  void AddMessage(common::SharedBytes message) { runs_.push_back({std::move(message), false}); }
 
   // Both count only whole messages. The view has no prefix, and lasts until its message is taken.
   bool empty() const { return runs_.empty(); }
@@ -38,10 +43,15 @@ class MessageRuns {
   std::optional<common::SharedBytes> NextRun();
 
  private:
+  struct Run {
+    common::SharedBytes bytes;
+    bool has_prefixes = true;
+  };
+
   // Moves from `bytes` to partial_ what belongs to that message.
   void Continue(std::string_view& bytes);
 
-  std::list<common::SharedBytes> runs_;  // unlike a deque, it takes no memory while a receive is parked
+  std::list<Run> runs_;  // unlike a deque, it takes no memory while a receive is parked
   std::string partial_;
 };
 

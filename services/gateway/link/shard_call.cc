@@ -8,14 +8,15 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/grpc/addressee.h"
-#include "services/common/grpc/grpc_status.h"
+#include "services/gateway/link/own_call.h"
+#include "services/gateway/link/remote_call.h"
 #include "services/v2/call_info_convert.h"
 
 namespace fulmar::gateway {
 namespace {
 
-// The client's headers that brokers read (v2edge::CallInfoOf). Its signature has been checked here; the broker gets
-// ours, and in whose name we ask. The request id is new in each call, and would push these out of HPACK's table.
+// The client's headers that brokers read (v2edge::CallInfoOf). The request id is new in each call, and would push these
+// out of HPACK's table.
 constexpr std::string_view kPassedHeaders[] = {"x-mq-client-id",      "x-mq-language",      "x-mq-namespace",
                                                "x-mq-client-version", v2edge::kNonceHeader, v2edge::kGuestHeader};
 constexpr size_t kOwnHeaders = 13;
@@ -28,53 +29,30 @@ std::string GrpcTimeoutOf(absl::Duration timeout) {
 
 }  // namespace
 
-ShardCall::ShardCall(ShardLink& link, Wake wake)
-    : link_(link), wake_(std::move(wake)), has_window_(link.lane_ != Lane::kOffers) {}
-
 std::shared_ptr<ShardCall> ShardCall::Start(ShardLink& link, const Head& head, Wake wake) {
-  auto call = std::make_shared<ShardCall>(link, std::move(wake));
-  call->Begin(head);
-  return call;
-}
-
-void ShardCall::Begin(const Head& head) {
-  if (const absl::Status& failure = link_.CheckReachable(); !failure.ok()) return OnEnd(failure);
   const std::string path = absl::StrCat("/", head.service, "/", head.method), timeout = GrpcTimeoutOf(head.timeout);
-  security::AccessControl::OwnProof proof;
-  if (link_.env_.access != nullptr) proof = link_.env_.access->SignOwnCall();
-  common::Http2Fields fields = {{":method", "POST"},
-                                {":scheme", link_.is_tls_ ? "https" : "http"},
-                                {":path", path},
-                                {":authority", link_.endpoint_},
-                                {"content-type", "application/grpc"},
-                                {"te", "trailers"},
-                                {"user-agent", common::kToBroker}};
+  common::Http2Fields fields;
   fields.reserve(kOwnHeaders + std::size(kPassedHeaders));
   const auto add = [&fields](std::string_view name, std::string_view value) {
     if (!value.empty()) fields.push_back({name, value});
   };
+  add(":path", path);
+  add("user-agent", common::kToBroker);
   add("grpc-timeout", timeout);
-  add("authorization", proof.authorization);
-  add("x-mq-date-time", proof.date_time);
-  std::string connection, user;
-  std::shared_ptr<const std::string> token;
+  const std::string connection = head.client == nullptr ? "" : absl::StrCat(head.client->connection_id());
+  add(v2edge::kConnectionHeader, connection);
   if (head.client != nullptr) {
     for (const std::string_view name : kPassedHeaders) add(name, head.client->Header(name));
-    connection = absl::StrCat(head.client->connection_id());
-    if (head.client->caller().is_limited()) user = head.client->caller().ToPassOn();
     if (head.tells_address) add(v2edge::kAddressHeader, head.client->peer());
-    token = head.client->caller().token();
-    if (token != nullptr) add(security::kSessionTokenHeader, *token);
   }
-  add(v2edge::kConnectionHeader, connection);
-  add(security::kPassedForHeader, user);
-  self_ = shared_from_this();
-  link_.client_.Start(*this, fields, head.timeout);
-}
-
-void ShardCall::Write(common::OutBytes message) {
-  const std::string prefix = PrefixOf(message.size());
-  SendBody(prefix, std::move(message));
+  std::shared_ptr<ShardCall> call;
+  if (link.is_own_) {
+    call = std::make_shared<OwnCall>(link, std::move(wake));
+  } else {
+    call = std::make_shared<RemoteCall>(link, std::move(wake));
+  }
+  call->Begin(head, fields);
+  return call;
 }
 
 std::optional<common::SharedBytes> ShardCall::Next() {
@@ -90,56 +68,35 @@ std::optional<common::SharedBytes> ShardCall::NextRun() {
 }
 
 void ShardCall::GoOn() {
-  if (!std::exchange(has_window_, true)) WidenWindow(kCallWindowBytes);
+  if (!std::exchange(has_window_, true)) OpenWindow();
   is_held_ = false;
   GiveRoom();
 }
 
-// Also for a part of a message, which can be larger than the window.
 void ShardCall::GiveRoom() {
-  if (!is_held_ && messages_.empty()) Consumed(std::exchange(owed_bytes_, 0));
+  if (!is_held_ && messages_.empty()) OnTaken();
 }
 
 void ShardCall::Leave() {
   Ignore();
-  Cancel(absl::CancelledError());
+  Cancel();
 }
 
 void ShardCall::WakeLater() {
-  if (is_ignored_ || std::exchange(wakes_, true)) return;
-  link_.env_.loop.Post([self = shared_from_this()] {
+  if (std::exchange(wakes_, true)) return;
+  env_.loop.Post([self = shared_from_this()] {
     self->wakes_ = false;
     if (!self->is_ignored_) self->wake_(*self);
+    self->AfterWake();
   });
 }
 
-void ShardCall::OnHeader(std::string_view name, std::string_view value) {
-  if (name == ":status") WakeLater();
-  if (name == "grpc-status" && !absl::SimpleAtoi(value, &grpc_code_)) grpc_code_ = -1;
-  if (name == "grpc-message") grpc_message_ = common::DecodeGrpcMessage(value);
-  if (name == kReasonTrailer) error_fields_ = value;
+void ShardCall::ReadTrailer(std::string_view name, std::string_view value) {
   if (name == "fulmar-v2-code" && !absl::SimpleAtoi(value, &v2_code_)) v2_code_ = 0;
 }
 
-void ShardCall::OnData(std::string_view bytes) {
-  if (!messages_.Add(bytes)) return Cancel(absl::UnavailableError("its answer is no gRPC"));
-  owed_bytes_ += bytes.size();
-  GiveRoom();
-  if (has_message()) WakeLater();
-}
-
-absl::Status ShardCall::StatusOfAnswer() const {
-  // A proxy answers so when the broker behind it is away.
-  if (grpc_code_ < 0) return absl::UnavailableError("its answer has no gRPC status");
-  if (grpc_code_ == 0 && messages_.is_inside_message()) return absl::UnavailableError("its answer is cut off");
-  return common::FromGrpc(grpc_code_, grpc_message_, error_fields_);
-}
-
-void ShardCall::OnEnd(const absl::Status& status) {
-  const std::shared_ptr<ShardCall> self = std::move(self_);
-  end_ = status.ok() ? StatusOfAnswer() : status;
-  // A reset, unlike a refusal by a quota, does not say that nothing was stored.
-  if (absl::IsResourceExhausted(status)) end_ = absl::UnavailableError(status.message());
+void ShardCall::End(absl::Status status) {
+  end_ = std::move(status);
   WakeLater();
 }
 

@@ -7,21 +7,21 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "services/common/base/out_bytes.h"
 #include "services/common/grpc/call_context.h"
-#include "services/common/http2/http2_client.h"
 #include "services/gateway/link/message_runs.h"
 #include "services/gateway/link/shard_link.h"
 
 namespace fulmar::gateway {
 
-// One gRPC call of any kind to a broker, as bytes. While a message is not taken, or the call is held, the broker can
-// write at most kCallWindowBytes more. Other calls on the connection go on. Owns:    itself, until it has ended.
-// Borrows: the link. Threads: the loop's.
-class ShardCall final : private common::Http2Call, public std::enable_shared_from_this<ShardCall> {
+// One gRPC call of any kind to a broker, as bytes: a RemoteCall, or an OwnCall if the broker is in this process. While
+// a message is not taken, or the call is held, the broker can write at most kCallWindowBytes more. Other calls go on.
+// Owns: itself, until it has ended. Borrows: the link. Threads: the loop's.
+class ShardCall : public std::enable_shared_from_this<ShardCall> {
  public:
   // Used only inside Start().
   struct Head {
@@ -35,12 +35,12 @@ class ShardCall final : private common::Http2Call, public std::enable_shared_fro
   using Wake = std::function<void(ShardCall& call)>;
 
   static std::shared_ptr<ShardCall> Start(ShardLink& link, const Head& head, Wake wake);
-  ShardCall(ShardLink& link, Wake wake);  // for Start()
+  virtual ~ShardCall() = default;
 
   // Never waits, and does not copy the body. Dropped after the end.
-  void Write(common::OutBytes message);
-  void WritesDone() { SendEnd(); }
-  using Http2Call::unsent_bytes;
+  virtual void Write(common::OutBytes message) = 0;
+  virtual void WritesDone() = 0;
+  virtual size_t unsent_bytes() const = 0;
 
   // As in MessageRuns.
   bool has_message() const { return !messages_.empty(); }
@@ -61,25 +61,35 @@ class ShardCall final : private common::Http2Call, public std::enable_shared_fro
   void Ignore() { is_ignored_ = true; }
   void Leave();
 
- private:
-  void Begin(const Head& head);
+ protected:
+  ShardCall(const ShardLink& link, Wake wake)
+      : env_(link.env_), wake_(std::move(wake)), has_window_(link.lane_ != Lane::kOffers) {}
+
+  // `fields` has the headers that say what is called, and for which client.
+  virtual void Begin(const Head& head, common::Http2Fields& fields) = 0;
+  virtual void OpenWindow() = 0;
+  // All messages that have come are taken.
+  virtual void OnTaken() = 0;
+  virtual void Cancel() = 0;
+  // Follows each wake, also one that is ignored.
+  virtual void AfterWake() {}
+
+  const LinkEnv& env() const { return env_; }
+  MessageRuns& messages() { return messages_; }
+  bool has_window() const { return has_window_; }
+  void ReadTrailer(std::string_view name, std::string_view value);
+  void End(absl::Status status);
   void GiveRoom();
   void WakeLater();
-  absl::Status StatusOfAnswer() const;
-  void OnHeader(std::string_view name, std::string_view value) override;
-  void OnData(std::string_view bytes) override;
-  void OnEnd(const absl::Status& status) override;
 
-  ShardLink& link_;
+ private:
+  const LinkEnv& env_;
   const Wake wake_;
   MessageRuns messages_;
-  size_t owed_bytes_ = 0;  // have come, and the broker has no new room for them yet
   bool has_window_;
   bool is_held_ = false, is_ignored_ = false, wakes_ = false;
-  int grpc_code_ = -1, v2_code_ = 0;
-  std::string grpc_message_, error_fields_;
+  int v2_code_ = 0;
   std::optional<absl::Status> end_;
-  std::shared_ptr<ShardCall> self_;
 };
 
 }  // namespace fulmar::gateway

@@ -23,15 +23,15 @@ ShardLink::ShardLink(const LinkEnv& env, common::Executor& resolver, common::Hos
       broker_(std::move(broker)),
       endpoint_(common::FormatHostPort(broker_)),
       lane_(lane),
-      is_tls_(endpoint_ != env.own_broker && env.tls() != nullptr),
+      is_own_(endpoint_ == env.own_broker),
+      is_tls_(env.tls() != nullptr),
       client_(env.loop, endpoint_, {},
               {.window_bytes = lane == Lane::kOffers ? 0 : kCallWindowBytes,
                .ping_after = kPingAfter,
                .host = broker_.host,
                .connect_timeout = kConnectTimeout,
                .locate = [this] { LookUp(); },
-               .on_connect = [this](const absl::Status& status) { OnConnect(status); },
-               .open = endpoint_ == env.own_broker ? env.connect_to_own : nullptr}) {}
+               .on_connect = [this](const absl::Status& status) { OnConnect(status); }}) {}
 
 ShardLink::~ShardLink() { client_.Close(); }
 
@@ -47,6 +47,7 @@ void ShardLink::ForgetFailure() {
 }
 
 bool ShardLink::BeginConnecting(Connected done) {
+  if (is_own_) return false;
   client_.Connect();
   if (!is_connecting()) return false;
   waiting_.push_back(std::move(done));

@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/common/grpc/rpc_service.h"
 #include "services/common/http2/http2_client.h"
 #include "services/common/net/host_port.h"
 #include "services/common/security/access_control.h"
@@ -41,14 +42,14 @@ struct LinkEnv {
   std::function<std::shared_ptr<const common::TlsContext>()> tls = [] { return nullptr; };
   // May block.
   std::function<Addresses(const common::HostPort&)> resolve = common::Resolve;
-  // The broker that advertises this address runs in the same process, and `connect_to_own` reaches it.
+  // The broker that advertises this address runs in the same process, and `dispatcher` takes its calls on this loop.
   std::string own_broker = {};
-  std::function<std::unique_ptr<common::Socket>()> connect_to_own = nullptr;
+  common::RpcDispatcher* dispatcher = nullptr;
 };
 
 // One connection to a broker, which the first call opens. Its name is looked up for each new connection, because a pod
 // gets a new address at each start. Borrows: `env`, and `resolver` for the look-ups. Threads: the loop's. Destroy it
-// after the loop and the resolver have stopped.
+// after the loop and the resolver have stopped. The link to the broker in this process never connects.
 class ShardLink {
  public:
   ShardLink(const LinkEnv& env, common::Executor& resolver, common::HostPort broker, Lane lane);
@@ -66,6 +67,7 @@ class ShardLink {
 
  private:
   friend class ShardCall;
+  friend class RemoteCall;
   void LookUp();
   void OnLookedUp(const Addresses& addresses);
   void OnConnect(const absl::Status& status);
@@ -75,7 +77,7 @@ class ShardLink {
   const common::HostPort broker_;
   const std::string endpoint_;
   const Lane lane_;
-  const bool is_tls_;
+  const bool is_own_, is_tls_;
   Addresses addresses_;  // the last ones that were found
   bool is_looking_up_ = false;
   absl::Status failure_;

@@ -14,7 +14,7 @@ CLIENTS = {"stream": ["--stream"], "official": ["--receives=8"], "library": ["--
 
 
 class Fulmar:
-    """Servers from the folder `programs`; call standalone() or cluster() once.
+    """Servers from the folder `programs`; call standalone(), peers() or cluster() once.
 
     Clients call `endpoint`, and the CPU time of the processes in `metered` counts.
     """
@@ -33,6 +33,20 @@ class Fulmar:
         tls = [f"--server.tls.certificate={self.site.certificate}", f"--server.tls.key={self.site.key}"]
         self.metered = [self._start("standalone", self.endpoint, "--server.tls.mode=both", *tls)]
         return self._serving()
+
+    def peers(self) -> Self:
+        """Three of them, whose CPU time counts together. Clients call the one that leads the shard."""
+        self.brokers = [free_address() for _ in range(3)]
+        members = ",".join(f"{number}@{address}" for number, address in enumerate(self.brokers, 1))
+        self.metered = [self._start("standalone", address, f"--peers={members}") for address in self.brokers]
+        self.endpoint = self.brokers[0]
+        self._serving()
+        self.metered[0].wait_until(self._leader, "see a shard with all its replicas")
+        self.endpoint = self._leader()
+        return self
+
+    def followers(self) -> list[str]:
+        return [address for address in self.brokers if address != self.endpoint]
 
     def cluster(self, replicas: int) -> Self:
         """Clients call the gateway, and only its CPU time counts."""
