@@ -124,6 +124,38 @@ TEST_F(LogGroupTest, AFollowerThatWasAwayIsFilledFromTheFiles) {
 }
 
 // A leader has the only copy of some entries, and reads them from its files, because it was restarted and elected again while `other` was down.
+// The leader appends 1 MB a second, which is four times the pace of catching up.
+TEST_F(LogGroupTest, AFollowerCatchesUpAtItsPaceUnderAnyLoad) {
+  options.segment_bytes = 1 << 20;
+  options.cache_bytes = 64 << 10;
+  options.max_message_bytes = 32 << 10;
+  options.catch_up_bytes_per_second = 250'000;
+  StartAll();
+  LogNode& leader = *AwaitLeader();
+  const uint64_t late = IdOf(&leader) % 3 + 1;
+  const auto append_for = [&](absl::Duration time) {
+    for (const absl::Time end = clock.Now() + time; clock.Now() < end;) {
+      const absl::Time began = clock.Now();
+      AppendMany(leader, 1, 20'000);
+      ASSERT_LT(clock.Now() - began, absl::Milliseconds(20)) << "the follower delays an append";
+      scheduler.RunFor(began + absl::Milliseconds(20) - clock.Now());
+    }
+  };
+  const auto gap = [&] {
+    const auto end_of = [](LogNode& node) { return node.OnShard([&] { return node.log().Stats().end.value; }); };
+    return end_of(leader) - end_of(Node(late));
+  };
+  append_for(absl::Seconds(1));
+  Kill(late);
+  append_for(absl::Seconds(2));
+  Start(late);
+
+  append_for(absl::Seconds(4));
+  EXPECT_GT(gap(), 700'000);
+  append_for(absl::Seconds(5));
+  EXPECT_LT(gap(), 50'000);
+}
+
 class LogGroupDamageTest : public LogGroupTest {
  protected:
   void SetUp() override {

@@ -349,11 +349,8 @@ Entry LogImpl::ToEntry(const RaftEntry& raft_entry) {
   if (own != proposed_.rend()) {
     own->begin = end_;
     entry = own->ToEntry(time_ms);
-    if (has_peers_) {
-      // It may be on its way to a follower before the writer gets to it: the bytes are complete from here on.
-      SealRecords(entry.payload.get(), entry.payload_bytes, entry.payload_begin());
-      entry.sealed = true;
-    }
+    // It may be on its way to a follower before the writer gets to it: the bytes are complete from here on.
+    if (has_peers_) entry.checksum = SealRecords(entry.payload.get(), entry.payload_bytes, entry.payload_begin());
     return entry;
   }
   // Another replica's: its payload came with the message.
@@ -364,10 +361,10 @@ Entry LogImpl::ToEntry(const RaftEntry& raft_entry) {
                absl::StrCat("entry ", entry.index.value, " begins at ", entry.begin.value, ", but not so at the leader"));
   const std::string_view payload = came.bytes.view();
   entry.time_ms = time_ms;
-  entry.record_count = came.records;
+  entry.record_count = came.checked.records;
   entry.payload_bytes = entry.memory_bytes = static_cast<uint32_t>(payload.size());
   entry.payload = SealedPayloadOf(came.bytes);
-  entry.sealed = true;  // Step() verified it
+  entry.checksum = came.checked.crc;
   return entry;
 }
 

@@ -18,6 +18,7 @@
 #include "services/log/raft/lease.h"
 #include "services/log/raft/raft_core.h"
 #include "services/log/raft/stalled_peers.h"
+#include "services/log/replicas/catch_up_pace.h"
 #include "services/log/replicas/commit_note.h"
 #include "services/log/replicas/log_replacer.h"
 #include "services/log/replicas/past_begins.h"
@@ -93,7 +94,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   struct Incoming {
     common::SharedBytes bytes;
     LogPosition position;
-    uint32_t records = 0;
+    CheckedPayload checked;
   };
 
   // --- The pump: moves everything that can move. Posted, never called from a callback.
@@ -222,6 +223,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   LogIndex at_hand_from_;                        // what the Raft core believes
   absl::btree_set<LogIndex> laggards_;           // followers need entries from here on that only the files have
   bool reading_for_laggards_ = false;
+  CatchUpPace catch_up_pace_{options_.catch_up_bytes_per_second};
   LogIndex unreadable_;                          // where the last read for them began, if it failed
   absl::btree_map<LogIndex, LogCursor> laggard_cursors_;  // where the last reads ended
   std::vector<Entry> read_for_laggards_;         // until the next messages are out

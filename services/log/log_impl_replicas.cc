@@ -82,9 +82,10 @@ void LogImpl::Send(const RaftMessage& message) {
     if (ref.kind != RaftEntryKind::kPayload) continue;
     const Entry* const entry = FindToSend(ref.index);
     // Asked for again, if it is still needed. An entry of the time without followers may be with the writer, which seals it.
-    if (entry == nullptr || entry->term != ref.term || (!entry->sealed && entry->index > durable_index_))
+    if (entry == nullptr || entry->term != ref.term || (!entry->checksum.has_value() && entry->index > durable_index_))
       return core_->ReportUnreachable(message.to);
     out.payloads.push_back({ref.index, ref.term, entry->payload_begin(), entry->Share(entry->payload_view())});
+    if (entry->checksum.has_value()) out.payloads.back().checksum = ChecksumAt(*entry->checksum, entry->payload_begin());
   }
   if (!out.payloads.empty()) LinkToPrevious(out);
   out.store_format = machine_.NewestStoreFormat();
@@ -169,16 +170,16 @@ void LogImpl::Step(ReplicaMessage message) {
   if (!message.payloads.empty() && env_.far != nullptr && end_.value >= env_.far->room && !store_intake_.active()) return;
   if (message.offered_with_far.value != 0 && SharesFarSegments() && !AdmitOffer(message)) return SchedulePump();
   std::vector<RaftMessage::EntryRef> refs;
-  std::vector<uint32_t> records;
+  std::vector<CheckedPayload> checked;
   for (const ReplicaPayload& payload : message.payloads) {
-    const std::optional<uint32_t> count = CheckRecords(payload.bytes.view(), payload.position);
-    if (!count.has_value()) {
+    const std::optional<CheckedPayload> sound = CheckPayload(payload.bytes.view(), payload.position, payload.checksum);
+    if (!sound.has_value()) {
       FULMAR_LOG_EVERY(absl::Seconds(1), kWarn, "replica_message_damaged",
                        {{"shard", options_.shard_name}, {"index", payload.index.value}});
       return;  // as if it had been lost
     }
     refs.push_back({payload.index, payload.term, RaftEntryKind::kPayload, static_cast<uint32_t>(payload.bytes.size())});
-    records.push_back(*count);
+    checked.push_back(*sound);
   }
   const absl::Status stepped = core_->Step(message.raft, refs);
   if (absl::IsDataLoss(stepped)) {
@@ -193,7 +194,7 @@ void LogImpl::Step(ReplicaMessage message) {
     heard_ = env_.clock.Steady();
     leader_applied_ = std::max(leader_applied_, message.log_begin_since);
     for (size_t i = 0; i < refs.size(); ++i)
-      incoming_[{refs[i].index.value, refs[i].term.value}] = {std::move(message.payloads[i].bytes), message.payloads[i].position, records[i]};
+      incoming_[{refs[i].index.value, refs[i].term.value}] = {std::move(message.payloads[i].bytes), message.payloads[i].position, checked[i]};
     // An earlier step replaces one that this replica has no room to reach.
     if (message.log_begin > leader_begin_ || (message.log_begin > followed_begin_ && message.log_begin_since < leader_begin_since_)) {
       leader_begin_ = message.log_begin;
@@ -294,7 +295,7 @@ void LogImpl::OnReadForLaggards(LogIndex first, absl::StatusOr<ColdReader::Run> 
         out.conf_change = std::string(entry.payload_view());
       }
     }
-    pause = absl::Seconds(static_cast<double>(bytes) / static_cast<double>(options_.catch_up_bytes_per_second));
+    pause = catch_up_pace_.PauseAfter(bytes, appended_bytes_, env_.clock.Steady());
     if (laggard_cursors_.size() >= kLaggardCursors) laggard_cursors_.erase(laggard_cursors_.begin());
     laggard_cursors_.erase(first);
     laggard_cursors_[run->next.next_index] = run->next;

@@ -21,6 +21,7 @@ std::string PayloadHead(const log::ReplicaPayload& payload) {
   write.NumberIfSet(1, payload.index.value);
   write.NumberIfSet(2, payload.term.value);
   write.NumberIfSet(3, payload.position.value);
+  if (payload.checksum.has_value()) write.Number(5, *payload.checksum);
   if (!payload.bytes.empty()) write.Head(4, payload.bytes.size());
   return head;
 }
@@ -68,6 +69,9 @@ bool DecodePayload(std::string_view bytes, const SharedBytes& all, log::ReplicaP
       case 2: Number(in, out.term); break;
       case 3: Number(in, out.position); break;
       case 4: Bytes(in, all, out.bytes); break;
+      case 5:
+        if (in.Is(WireType::kVarint)) out.checksum = static_cast<uint32_t>(in.varint());
+        break;
       default: break;
     }
   }

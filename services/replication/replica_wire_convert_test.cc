@@ -51,6 +51,7 @@ class ReplicaWireTest : public ::testing::Test {
       payload->set_index(Number());
       payload->set_term(Number());
       payload->set_position(Number());
+      if (Below(2) == 0) payload->set_checksum(static_cast<uint32_t>(Number()));
       payload->set_bytes(Bytes(Below(2) == 0 ? 10 : 10'000));
     }
     if (Below(3) == 0) {
@@ -105,6 +106,7 @@ v1::ReplicaMessage ToProto(const Sender& from, const log::ReplicaMessage& in) {
     to->set_index(payload.index.value);
     to->set_term(payload.term.value);
     to->set_position(payload.position.value);
+    if (payload.checksum.has_value()) to->set_checksum(*payload.checksum);
     to->set_bytes(std::string(payload.bytes.view()));
   }
   if (in.disk.replica != 0) {  // nobody sends one without

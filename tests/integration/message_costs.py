@@ -1,4 +1,4 @@
-"""The packets and system calls of a single send through a gateway to three replicas (tools/bench/FIGURES.md)."""
+"""The packets and system calls of a single send to three replicas (tools/bench/FIGURES.md)."""
 
 import bisect
 import collections
@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import time
 
+from changing_members import Machines, Peer
 from harness import Skip, case, check
 from promise_table.stream_wire import Stream
 from replicas import Cluster
@@ -44,16 +45,12 @@ def calls_of_a_send(file, starts):
     return sorted(sends[1:], key=collections.Counter.total)[len(starts) // 4]
 
 
-@case("a single replicated send needs no more packets and system calls than the protocol", sanitized=False)
-def _(context):
+def check_costs(context, entry, packets):
+    """`packets` is the most that each server may send for a message that comes to `entry`."""
     if not shutil.which("strace"):
         raise Skip("strace is not installed (tools/install-deps faults)")
-    cluster = Cluster(context, "--server.loops=1")
-    cluster.ctl("topic", "create", "t")
-    leader = cluster.brokers[cluster.leader()]
-    packets = dict.fromkeys(cluster.brokers, 1) | {leader: 3, cluster.registry: 2}
     files = {server: context.dir / f"{server.process.pid}.calls" for server in packets}
-    stream, starts = Stream(cluster.registry.endpoint, "Publish"), []
+    stream, starts = Stream(entry.endpoint, "Publish"), []
 
     with contextlib.ExitStack() as tracers:
         for server, file in files.items():
@@ -67,5 +64,24 @@ def _(context):
     for server, most in packets.items():
         calls = calls_of_a_send(files[server], starts)
         # A server reads as many packets as it sends. Without asynchronous I/O, the writer also wakes the loop.
-        disk = 0 if server is cluster.registry else 2 + calls["fdatasync"]
+        disk = 0 if server.role == "registry" else 2 + calls["fdatasync"]
         check(0 < calls["sendmsg"] <= most and calls.total() <= 2 * most + disk, server.role, most, calls)
+
+
+@case("a single replicated send needs no more packets and system calls than the protocol", sanitized=False)
+def _(context):
+    cluster = Cluster(context, "--server.loops=1")
+    cluster.ctl("topic", "create", "t")
+    leader = cluster.brokers[cluster.leader()]
+
+    check_costs(context, cluster.registry, dict.fromkeys(cluster.brokers, 1) | {leader: 3, cluster.registry: 2})
+
+
+@case("a single replicated send at a leading peer needs no more than at a broker", sanitized=False)
+def _(context):
+    cluster = Machines(context, "--server.loops=1", form=Peer)
+    leader = cluster.all[0]
+    cluster.lead_with(leader, leader.server)
+    leader.server.ctl("topic", "create", "t")
+
+    check_costs(context, leader.server, {peer.server: 1 for peer in cluster.all} | {leader.server: 3})

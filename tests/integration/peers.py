@@ -115,7 +115,7 @@ def _(context):
     check(cluster.registry.run_ctl("node", "check", cluster.all[1].address).returncode != 0, "the others are needed")
 
 
-@case("peers: a server reaches its own shard without a connection to its port, and counts each call once")
+@case("peers: a server reaches its own shard without any connection, and counts each call once")
 def _(context):
     tls = [*with_tls(context), "--server.tls.mode=only"]
     peer = Peer(1)
@@ -124,15 +124,15 @@ def _(context):
     secure = ("--tls", "--ca", context.dir / "tls.crt")
     server.ctl(*secure, "topic", "create", "t")
 
-    def sockets():
+    def local_sockets():
         files = pathlib.Path(f"/proc/{server.process.pid}/fd").iterdir()
         own = {found[1] for file in files if (found := re.fullmatch(r"socket:\[(\d+)\]", str(file.resolve().name)))}
         return sum(line.split()[6] in own for line in pathlib.Path("/proc/net/unix").read_text().splitlines())
 
-    before = sockets()
+    before = local_sockets()
     server.ctl(*secure, "send", "t", "hello")
 
-    same(sockets() - before, 2, "new ends of a pair of sockets")
+    same(local_sockets(), before, "local sockets")
     same(server.metric('fulmar_rpc_requests_total{code="OK",rpc="SendMessage"}'), 1, "counted sends")
     check("hello" in server.ctl(*secure, "receive", "t", "--group", "g", "--ack"), "the message")
 

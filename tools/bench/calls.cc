@@ -9,6 +9,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "absl/synchronization/notification.h"
 #include "absl/time/clock.h"
 #include "services/common/grpc/call_context.h"
@@ -63,10 +64,14 @@ class WaitedCall final : public UnaryCall {
 }  // namespace
 
 Engine::Engine(const std::string& endpoint, int connections, const std::shared_ptr<const common::TlsContext>& tls)
-    : endpoint_(endpoint), client_id_(absl::StrCat("localhost@", getpid(), "@fulmar-bench@", absl::Hex(absl::ToUnixMicros(absl::Now())))) {
-  const std::vector<common::SocketAddress> addresses = AddressesOf(endpoint);
-  const common::Http2Client::Options options{.tls = tls, .host = addresses.empty() ? endpoint : common::ParseHostPort(endpoint)->host};
-  for (int i = 0; i < connections; ++i) clients_.push_back(std::make_unique<common::Http2Client>(loop_, endpoint, addresses, options));
+    : endpoint_(endpoint.substr(0, endpoint.find(','))), client_id_(absl::StrCat("localhost@", getpid(), "@fulmar-bench@", absl::Hex(absl::ToUnixMicros(absl::Now())))) {
+  const std::vector<std::string> servers = absl::StrSplit(endpoint, ',');
+  for (size_t i = 0; std::cmp_less(i, connections); ++i) {
+    const std::string& server = servers[i % servers.size()];
+    const std::vector<common::SocketAddress> addresses = AddressesOf(server);
+    const common::Http2Client::Options options{.tls = tls, .host = addresses.empty() ? server : common::ParseHostPort(server)->host};
+    clients_.push_back(std::make_unique<common::Http2Client>(loop_, server, addresses, options));
+  }
   loop_.Start();
 }
 

@@ -22,7 +22,7 @@ namespace fulmar::bench {
 // transport is the servers' own, so that what is ready together leaves together.
 class Engine {
  public:
-  // Without `tls`, connections are plaintext.
+  // Without `tls`, connections are plaintext. Several endpoints, with commas between them, get the connections in turn.
   Engine(const std::string& endpoint, int connections, const std::shared_ptr<const common::TlsContext>& tls = nullptr);
   ~Engine();  // the calls have ended before
   Engine(const Engine&) = delete;

@@ -44,7 +44,7 @@ void AddDuration(CLI::App* command, const std::string& name, absl::Duration& val
 }
 
 void AddServerOptions(CLI::App* command, LoadOptions& options) {
-  command->add_option("-e,--endpoint", options.endpoint, "The server, HOST:PORT")->envname("FULMAR_ENDPOINT")->capture_default_str();
+  command->add_option("-e,--endpoint", options.endpoint, "The server, HOST:PORT. Several, with commas, get the connections in turn")->envname("FULMAR_ENDPOINT")->capture_default_str();
   command->add_option("--server-pid", options.server_pid, "Its process, to measure CPU and memory; 0: do not")->capture_default_str();
 }
 

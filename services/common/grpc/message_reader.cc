@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <string>
 #include <utility>
 
 #include "services/common/base/prefetch.h"
@@ -23,16 +24,22 @@ size_t SizeOf(std::string_view head) {
   return size;
 }
 
-// As CopyPrefetching(). It also asks for the room of the next frame.
-void AppendPrefetching(std::string_view bytes, std::string& buffer) {
-  constexpr size_t kPieceBytes = kPrefetchBytes / 2;
-  for (size_t at = 0; at < bytes.size(); at += kPieceBytes) {
-    PrefetchRoom(buffer, kPieceBytes);
-    buffer.append(bytes.substr(at, kPieceBytes));
-  }
+}  // namespace
+
+// As a string does, it at least doubles.
+void MessageReader::Buffer::Reserve(size_t bytes) {
+  if (bytes <= capacity) return;
+  capacity = std::max(bytes, 2 * capacity);
+  std::shared_ptr<char[]> larger = std::make_shared_for_overwrite<char[]>(capacity);
+  view().copy(larger.get(), size);
+  memory = std::move(larger);
 }
 
-}  // namespace
+void MessageReader::Buffer::Append(std::string_view bytes) {
+  Reserve(size + bytes.size());
+  if (bytes.data() != memory.get() + size) CopyPrefetching(bytes, memory.get() + size);
+  size += bytes.size();
+}
 
 void MessageReader::Add(std::string_view bytes) {
   DropTaken();
@@ -42,42 +49,49 @@ void MessageReader::Add(std::string_view bytes) {
 
 void MessageReader::Store(std::string_view bytes) {
   while (!bytes.empty()) {
-    std::string& buffer = OpenBuffer();
+    Buffer& buffer = OpenBuffer();
     const auto fill_to = [&](size_t size) {
-      const std::string_view part = bytes.substr(0, size - std::min(size, buffer.size()));
-      AppendPrefetching(part, buffer);
+      const std::string_view part = bytes.substr(0, size - std::min(size, buffer.size));
+      buffer.Append(part);
       bytes.remove_prefix(part.size());
-      return buffer.size() >= size;
+      return buffer.size >= size;
     };
     if (!fill_to(whole_ + kHead)) return;
-    const size_t size = SizeOf(std::string_view(buffer).substr(whole_));
-    if (buffer[whole_] == 0) buffer.reserve(whole_ + kHead + std::min({size, max_, has_given_ ? kMostAheadLater : kMostAhead}));
-    if (fill_to(whole_ + kHead + size)) whole_ = buffer.size();
+    const size_t size = SizeOf(buffer.view().substr(whole_));
+    if (buffer.view()[whole_] == 0) buffer.Reserve(whole_ + kHead + std::min({size, max_, has_given_ ? kMostAheadLater : kMostAhead}));
+    if (fill_to(whole_ + kHead + size)) whole_ = buffer.size;
   }
 }
 
-std::string& MessageReader::OpenBuffer() {
+Room MessageReader::RoomForRest() const {
+  if (kept_.empty() || kept_.back().size < whole_ + kHead) return {};
+  const Buffer& buffer = kept_.back();
+  const size_t end = std::min(buffer.capacity, whole_ + kHead + SizeOf(buffer.view().substr(whole_)));
+  return {{buffer.memory, buffer.memory.get() + buffer.size}, end - buffer.size};
+}
+
+MessageReader::Buffer& MessageReader::OpenBuffer() {
   if (!kept_.empty() && whole_ < kFullBufferBytes) return kept_.back();
   closed_bytes_ = kept_bytes();
   whole_ = 0;
   return kept_.emplace_back();
 }
 
-std::string MessageReader::TakeFirstBuffer() {
-  std::string buffer = std::move(kept_.front());
+MessageReader::Buffer MessageReader::TakeFirstBuffer() {
+  Buffer buffer = std::move(kept_.front());
   kept_.pop_front();
   taken_ = 0;
-  if (!kept_.empty()) closed_bytes_ -= buffer.capacity();
+  if (!kept_.empty()) closed_bytes_ -= buffer.capacity;
   return buffer;
 }
 
 void MessageReader::DropTaken() {
-  if (!kept_.empty() && taken_ == kept_.front().size()) TakeFirstBuffer();
+  if (!kept_.empty() && taken_ == kept_.front().size) TakeFirstBuffer();
 }
 
 MessageReader::Result MessageReader::Next(std::string_view& message) {
   DropTaken();
-  const std::string_view rest = kept_.empty() ? lent_ : std::string_view(kept_.front()).substr(taken_);
+  const std::string_view rest = kept_.empty() ? lent_ : kept_.front().view().substr(taken_);
   if (rest.size() < kHead) return Result::kMore;
   if (rest[0] != 0) return Result::kCompressed;
   const size_t size = SizeOf(rest);
@@ -92,9 +106,8 @@ MessageReader::Result MessageReader::Next(std::string_view& message) {
 
 SharedBytes MessageReader::Own() {
   // Whoever keeps the message keeps all that came with it.
-  if (kept_.empty() || taken_ < kept_.front().size() || last_.size() < taken_ / 2) return SharedBytes(std::string(last_));
-  const size_t at = taken_ - last_.size();
-  return SharedBytes(TakeFirstBuffer()).Sub(at, last_.size());
+  if (kept_.empty() || taken_ < kept_.front().size || last_.size() < taken_ / 2) return SharedBytes(std::string(last_));
+  return {TakeFirstBuffer().memory, last_};
 }
 
 void MessageReader::Keep() {

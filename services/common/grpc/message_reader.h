@@ -3,10 +3,11 @@
 
 #include <cstddef>
 #include <list>
-#include <string>
+#include <memory>
 #include <string_view>
 
 #include "services/common/base/bytes.h"
+#include "services/common/http2/placed_read.h"
 
 namespace fulmar::common {
 
@@ -14,7 +15,7 @@ namespace fulmar::common {
 //
 //   Add(bytes) ─► Next()… ─► Keep()
 //
-// A message that came in one piece is never copied. Any other is copied once, into room for all of it.
+// A message that came in one piece is never copied. Any other is copied once, into room for all of it, unless its bytes are put there.
 class MessageReader {
  public:
   enum class Result { kMessage, kMore /* is needed */, kCompressed, kTooLarge };
@@ -30,8 +31,11 @@ class MessageReader {
   // Copies what is left of the last Add().
   void Keep();
 
+  // The room for the rest of a message that has begun. Add() does not copy bytes that are at its begin already.
+  Room RoomForRest() const;
+
   // Memory that is taken here, with the room for what was announced.
-  size_t kept_bytes() const { return kept_.empty() ? 0 : closed_bytes_ + kept_.back().capacity(); }
+  size_t kept_bytes() const { return kept_.empty() ? 0 : closed_bytes_ + kept_.back().capacity; }
   // Nothing will be read any more.
   void Drop() { *this = MessageReader(max_); }
 
@@ -40,15 +44,23 @@ class MessageReader {
   size_t max_message_bytes() const { return max_; }
 
  private:
+  struct Buffer {
+    std::shared_ptr<char[]> memory;
+    size_t size = 0, capacity = 0;
+    std::string_view view() const { return {memory.get(), size}; }
+    void Reserve(size_t bytes);
+    void Append(std::string_view bytes);
+  };
+
   void Store(std::string_view bytes);
-  std::string& OpenBuffer();
-  std::string TakeFirstBuffer();
+  Buffer& OpenBuffer();
+  Buffer TakeFirstBuffer();
   void DropTaken();
 
   size_t max_;
   bool has_given_ = false;  // a whole message
   // Buffers of whole messages; only the last may end with an incomplete one. A long message ends its buffer, so Own() can give that away.
-  std::list<std::string> kept_;
+  std::list<Buffer> kept_;
   size_t taken_ = 0;         // of the first buffer
   size_t whole_ = 0;         // of the last buffer: the bytes of its complete messages
   size_t closed_bytes_ = 0;  // the memory of all but the last

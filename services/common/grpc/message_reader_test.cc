@@ -127,6 +127,22 @@ TEST(MessageReaderTest, LongMessagesThatPiledUpAreNotCopiedToBeKept) {
   EXPECT_EQ(reader.kept_bytes(), 0u);
 }
 
+TEST(MessageReaderTest, TheRestOfAMessageCanBePutIntoItsRoom) {
+  MessageReader reader(5000);
+  const std::string bytes = Framed("short") + Framed(std::string(4000, 'x'));
+  reader.Add(std::string_view(bytes).substr(0, 12));
+  reader.Keep();
+  EXPECT_EQ(reader.RoomForRest().size, 0u);
+  reader.Add(std::string_view(bytes).substr(12, 1003));
+
+  const Room room = reader.RoomForRest();
+  ASSERT_EQ(room.size, 3000u);
+  reader.Add({room.memory.get(), bytes.copy(room.memory.get(), room.size, 1015)});
+
+  EXPECT_EQ(reader.RoomForRest().size, 0u);
+  EXPECT_THAT(TakeAll(reader), ElementsAre("short", std::string(4000, 'x')));
+}
+
 TEST(MessageReaderTest, OnlyAfterAFirstMessageIsRoomMadeForAWholeEntry) {
   const std::string announced = {0, 0, 0x40, 0, 0}, after_one = Framed("one") + announced;  // 4 MiB
   MessageReader fresh(8 << 20), used(8 << 20);

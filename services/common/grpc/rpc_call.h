@@ -109,6 +109,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void OnHeader(std::string_view name, std::string_view value) override;
   void OnRequest() override;
   void OnData(std::string_view bytes) override;
+  Room RoomForData() override { return reader_.RoomForRest(); }
   void OnDataEnd() override;
   void OnBodySent() override;
   void FillTrailers(Http2Fields& fields) override;

@@ -7,6 +7,7 @@ fulmar_library(fulmar_http2
     http2_connection.cc
     http2_server.cc
     out_queue.cc
+    placed_read.cc
     socket.cc
     tls_context.cc
   DEPS fulmar_common fulmar::nghttp2 fulmar::openssl)
@@ -16,5 +17,6 @@ fulmar_test(http2_test
     http2_client_test.cc
     http2_server_test.cc
     out_queue_test.cc
+    placed_read_test.cc
   DEPS fulmar_http2 fulmar_sim
   LABELS unit core)

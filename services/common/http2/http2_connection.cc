@@ -26,6 +26,8 @@ uint64_t NewConnectionId() {
 
 // Of one connection before the others get their turn; what is left is told again.
 constexpr int kReadsInARow = 4;
+// Every client can send frames of this size.
+constexpr size_t kFullFrameBytes = 16 * 1024;
 // Of bytes that wait for a client to take them.
 constexpr size_t kMostOut = 256 * 1024;
 constexpr int32_t kConnectionWindow = 16 << 20;
@@ -46,6 +48,16 @@ struct Http2Callbacks {
   static Http2Connection& Of(void* user) { return *static_cast<Http2Connection*>(user); }
   static Http2Stream* StreamOf(nghttp2_session* session, int32_t id) {
     return static_cast<Http2Stream*>(nghttp2_session_get_stream_user_data(session, id));
+  }
+
+  static int OnBeginFrame(nghttp2_session*, const nghttp2_frame_hd* head, void* user) {
+    Http2Connection& connection = Of(user);
+    const bool is_data = head->type == NGHTTP2_DATA && (head->flags & NGHTTP2_FLAG_PADDED) == 0;
+    connection.data_left_ = is_data ? head->length : 0;
+    if (is_data) connection.data_id_ = head->stream_id;
+    if (connection.data_left_ >= kFullFrameBytes) connection.expects_long_ = true;
+    connection.most_data_ = std::max(connection.most_data_, connection.data_left_);
+    return 0;
   }
 
   static int OnBeginHeaders(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
@@ -91,7 +103,8 @@ struct Http2Callbacks {
     return 0;
   }
 
-  static int OnData(nghttp2_session* session, uint8_t, int32_t id, const uint8_t* data, size_t size, void*) {
+  static int OnData(nghttp2_session* session, uint8_t, int32_t id, const uint8_t* data, size_t size, void* user) {
+    Of(user).data_left_ -= std::min(size, Of(user).data_left_);
     // The connection as a whole never holds a client back, only its streams do: none can keep the others waiting.
     if (const int problem = nghttp2_session_consume_connection(session, size); problem != 0) return NGHTTP2_ERR_CALLBACK_FAILURE;
     if (Http2Stream* const stream = StreamOf(session, id)) stream->OnData({reinterpret_cast<const char*>(data), size});
@@ -165,6 +178,7 @@ struct Http2Callbacks {
 nghttp2_session_callbacks* NewHttp2Callbacks() {
   nghttp2_session_callbacks* callbacks = nullptr;
   FULMAR_CHECK(nghttp2_session_callbacks_new(&callbacks) == 0, "no memory for nghttp2");
+  nghttp2_session_callbacks_set_on_begin_frame_callback(callbacks, Http2Callbacks::OnBeginFrame);
   nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, Http2Callbacks::OnBeginHeaders);
   nghttp2_session_callbacks_set_on_header_callback(callbacks, Http2Callbacks::OnHeader);
   nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, Http2Callbacks::OnFrame);
@@ -208,22 +222,42 @@ void Http2Connection::OnReady(uint32_t events) {
 
 void Http2Connection::Read() {
   for (int i = 0; i < kReadsInARow; ++i) {
-    char* const buffer = server_.buffer_.get();
-    const size_t wanted = read_size_.next();
-    const ssize_t size = socket_->Read(buffer, wanted);
-    if (size < 0) return Close();
-    if (size > 0) Receive({buffer, static_cast<size_t>(size)});
-    if (closed_) return;
-    unread_ = size > 0 && socket_->HasMore();
-    if (!unread_ && static_cast<size_t>(size) < wanted) return;
+    if (!ReadOnce()) return;
   }
+}
+
+bool Http2Connection::ReadOnce() {
+  const std::span<char> buffer(server_.buffer_.get(), read_size_.next());
+  size_t wanted = buffer.size();
+  ssize_t size = 0;
+  if (Room room = socket_->is_tls() ? Room() : RoomForData(); room.size >= PlacedRead::kLeastRoomBytes) {
+    PlacedRead read(std::move(room), data_left_, most_data_, buffer);
+    wanted = read.wanted();
+    size = socket_->Read(read.pieces());
+    const auto is_in_place = [this](std::string_view bytes) { return bytes.size() <= data_left_ && bytes.data() == RoomForData().memory.get(); };
+    if (size > 0) read.Deliver(static_cast<size_t>(size), is_in_place, [this](std::string_view bytes) { Receive(bytes); });
+  } else {
+    if (expects_long_ && !socket_->is_tls()) wanted = PlacedRead::kFollowingBytes;
+    size = socket_->Read(buffer.data(), wanted);
+    if (size > 0) Receive({buffer.data(), static_cast<size_t>(size)});
+    if (wanted == PlacedRead::kFollowingBytes && std::cmp_equal(size, wanted)) expects_long_ = RoomForData().size >= PlacedRead::kLeastRoomBytes;
+  }
+  if (size < 0) Close();
+  if (closed_) return false;
+  if (size > 0) read_size_.Adapt(static_cast<size_t>(size));
+  unread_ = size > 0 && socket_->HasMore();
+  return unread_ || static_cast<size_t>(size) == wanted;
+}
+
+Room Http2Connection::RoomForData() const {
+  Http2Stream* const stream = data_id_ == 0 || closed_ ? nullptr : Http2Callbacks::StreamOf(session_, data_id_);
+  return stream == nullptr ? Room() : stream->RoomForData();
 }
 
 void Http2Connection::Receive(std::string_view bytes) {
   heard_ = true;
-  if (half_closed_) return;  // nothing would be answered
+  if (half_closed_ || closed_) return;  // nothing would be answered
   const ssize_t used = nghttp2_session_mem_recv(session_, reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
-  read_size_.Adapt(bytes.size());
   TellEnded();
   if (used < 0) return Close();  // no HTTP/2, or a flood
   FlushLater();

@@ -73,6 +73,10 @@ class Http2Connection final : public Watcher {
     }
   }
   void Read();
+  // One call of the system. True: it has got all that it asked for, so more may wait.
+  bool ReadOnce();
+  // Of the stream that has got the last data.
+  Room RoomForData() const;
   void Receive(std::string_view bytes);
   // Takes from nghttp2 what it has to send, up to kMostOut. False: the connection is of no use any more.
   bool Gather();
@@ -103,6 +107,10 @@ class Http2Connection final : public Watcher {
   bool unfinished_ = true;             // the greeting, or the headers of a request, have begun and not ended
   int unfinished_ticks_ = 0;
   ReadSize read_size_;
+  int32_t data_id_ = 0;                // the stream of the last frame with data
+  size_t data_left_ = 0;               // of that frame, if it has no padding
+  bool expects_long_ = false;          // the next message is probably long, so only its beginning is read before it has a room
+  size_t most_data_ = 0;               // that the client has put into one frame
   OutQueue out_;
   uint64_t bytes_out_ = 0;             // that ever were in out_
   size_t queued_bytes_ = 0;            // part of held_: frames that nghttp2 has not given out

@@ -9,6 +9,7 @@
 #include "services/common/base/out_bytes.h"
 #include "services/common/http2/held_bytes.h"
 #include "services/common/http2/http2_body.h"
+#include "services/common/http2/placed_read.h"
 
 namespace fulmar::common {
 
@@ -47,6 +48,8 @@ class Http2Stream {
   virtual void OnHeader(std::string_view name, std::string_view value) = 0;
   virtual void OnRequest() = 0;
   virtual void OnData(std::string_view bytes) = 0;
+  // Where OnData() would copy the next bytes to. It may then get them right there.
+  virtual Room RoomForData() { return {}; }
   virtual void OnDataEnd() = 0;
   // Everything that was given to SendBody() is on its way: flow control holds nothing back.
   virtual void OnBodySent() {}

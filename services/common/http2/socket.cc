@@ -173,6 +173,15 @@ ssize_t Socket::Read(char* out, size_t size) {
   return SSL_get_error(ssl_.get(), 0) == SSL_ERROR_WANT_READ ? 0 : -1;
 }
 
+ssize_t Socket::Read(std::span<iovec> pieces) {
+  msghdr message = {};
+  message.msg_iov = pieces.data();
+  message.msg_iovlen = pieces.size();
+  const ssize_t got = recvmsg(fd_.get(), &message, 0);
+  if (got > 0) return got;
+  return got < 0 && Passes(errno) ? 0 : -1;
+}
+
 bool Socket::HasMore() const { return ssl_ != nullptr && SSL_has_pending(ssl_.get()) == 1; }
 
 bool Socket::Write(OutQueue& queue) {

@@ -5,6 +5,7 @@
 #include <sys/types.h>
 
 #include <memory>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -61,6 +62,8 @@ class Socket {
 
   // How many bytes came; 0: none at the moment; below 0: the connection has ended.
   ssize_t Read(char* out, size_t size);
+  // The same into several pieces of memory, one after the other. Not with TLS.
+  ssize_t Read(std::span<iovec> pieces);
   // More may be there although the socket has nothing.
   bool HasMore() const;
 

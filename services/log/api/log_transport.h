@@ -2,6 +2,7 @@
 #define FULMAR_LOG_LOG_TRANSPORT_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,7 @@ struct ReplicaPayload {
   Term term;
   LogPosition position;  // of its first byte, the same on all replicas; the checksums of its records depend on it
   common::SharedBytes bytes;
+  std::optional<uint32_t> checksum = std::nullopt;  // ChecksumAt() of format/frame.h; earlier versions send none
 };
 
 // Of a copy of the leader's store for a replica whose log begins anew: the question for a chunk of it, or the chunk.

@@ -148,7 +148,7 @@ struct LogOptions {
   uint32_t election_ticks = 10;          // a follower campaigns after [n, 2n) ticks without a leader; a lease is two ticks shorter than n
   uint32_t max_inflight_messages = 64;   // on their way to one follower
   int64_t max_message_bytes = 1 << 20;   // of payload; one entry may be larger
-  int64_t catch_up_bytes_per_second = 100 << 20;  // read from the files for followers that lag
+  int64_t catch_up_bytes_per_second = 100 << 20;  // read from the files for followers that lag, beyond what is appended meanwhile
 };
 
 // One replica of the shard, as the leader knows it.

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string_view>
 
 #include "services/common/base/bytes.h"
@@ -22,7 +23,7 @@ struct Entry {
   LogPosition begin;  // of its frame header
   std::shared_ptr<char[]> payload;
   uint32_t payload_bytes = 0;
-  bool sealed = false;  // the checksums of its records are filled in
+  std::optional<uint32_t> checksum = std::nullopt;  // of the payload, if the checksums of its records were filled in before the writer got it
   uint32_t memory_bytes = 0;  // what `payload` really takes
 
   LogPosition payload_begin() const { return {begin.value + static_cast<int64_t>(kFrameHeaderBytes)}; }

@@ -47,9 +47,7 @@ constexpr size_t kAheadBytes = 4096;
 // Of the record that has the first `size` of `bytes`.
 // The position is part of a record's checksum: bytes that were right somewhere else are not right here.
 uint32_t RecordCrc(std::string_view bytes, size_t size, LogPosition position) {
-  char seed[8];
-  Put<int64_t>(seed, position.value);
-  uint32_t crc = Crc32c({seed, sizeof(seed)});
+  uint32_t crc = ChecksumAt(0, position);
   for (size_t at = kRecLength; at < size; at += kStepBytes) {
     const size_t step = std::min(size - at, kStepBytes);
     PrefetchAheadOf(bytes, at, step);
@@ -65,21 +63,6 @@ uint32_t RecordCrc(std::string_view bytes, size_t size, LogPosition position) {
   const LogPosition at{position.value + static_cast<int64_t>(offset)};
   Put<uint32_t>(payload + offset, RecordCrc({payload + offset, size - offset}, record_bytes, at));
   return offset + record_bytes;
-}
-
-// As CopyPayload(). Calls `prepare(offset)` before each step.
-template <class Prepare>
-uint32_t CopyInSteps(std::string_view payload, char* out, Prepare prepare) {
-  uint32_t crc = 0;
-  for (size_t at = 0; at < payload.size(); at += kStepBytes) {
-    const std::string_view step = payload.substr(at, kStepBytes);
-    prepare(at);
-    if (out != nullptr) PrefetchAheadOf({out, payload.size()}, at);
-    crc = Crc32cExtend(crc, step);
-    // Not memcpy, which g++ turns into a slow `rep movsq` when it knows a limit of the size.
-    if (out != nullptr) std::memmove(out + at, step.data(), step.size());
-  }
-  return crc;
 }
 
 // False: lengths do not add up.
@@ -197,19 +180,23 @@ void PutRecordHeader(char* out, RecordType type, uint32_t body_bytes) {
   Put<uint32_t>(out + kRecType, static_cast<uint32_t>(type));  // three zero bytes behind it
 }
 
-void SealRecords(char* payload, size_t size, LogPosition position) {
-  for (size_t sealed = 0; sealed < size;) sealed = SealRecordAt(payload, size, position, sealed);
+uint32_t SealRecords(char* payload, size_t size, LogPosition position, char* out) {
+  uint32_t crc = 0;
+  for (size_t at = 0, sealed = 0; at < size; at += kStepBytes) {
+    const std::string_view step = std::string_view(payload, size).substr(at, kStepBytes);
+    while (sealed < at + step.size()) sealed = SealRecordAt(payload, size, position, sealed);
+    if (out != nullptr) PrefetchAheadOf({out, size}, at);
+    crc = Crc32cExtend(crc, step);
+    // Not memcpy, which g++ turns into a slow `rep movsq` when it knows a limit of the size.
+    if (out != nullptr) std::memmove(out + at, step.data(), step.size());
+  }
+  return crc;
 }
 
-uint32_t CopyPayload(std::string_view payload, char* out) {
-  return CopyInSteps(payload, out, [&](size_t at) __attribute__((always_inline)) { PrefetchAheadOf(payload, at); });
-}
-
-uint32_t SealAndCopyPayload(char* payload, size_t size, LogPosition position, char* out) {
-  size_t sealed = 0;
-  return CopyInSteps({payload, size}, out, [&](size_t at) {
-    while (sealed < std::min(size, at + kStepBytes)) sealed = SealRecordAt(payload, size, position, sealed);
-  });
+uint32_t ChecksumAt(uint32_t payload_crc, LogPosition position) {
+  char bytes[8];
+  Put<int64_t>(bytes, position.value);
+  return Crc32cExtend(payload_crc, {bytes, sizeof(bytes)});
 }
 
 std::optional<RecordView> ParseRecord(std::string_view bytes, LogPosition position) {
@@ -231,16 +218,14 @@ bool SplitRecords(std::string_view payload, uint32_t record_count, std::vector<R
   return ForEachRecord(payload, [&](const RecordView& record) { out.push_back(record); }) && out.size() == record_count;
 }
 
-std::optional<uint32_t> CheckRecords(std::string_view payload, LogPosition position) {
-  uint32_t count = 0;
-  bool right = true;
+std::optional<CheckedPayload> CheckPayload(std::string_view payload, LogPosition position, std::optional<uint32_t> sent) {
+  CheckedPayload checked{.crc = Crc32c(payload)};
+  bool right = !sent.has_value() || *sent == ChecksumAt(checked.crc, position);
   const bool split = ForEachRecord(payload, [&](const RecordView& record) {
-    const std::string_view bytes = payload.substr(record.offset);
-    const LogPosition at{position.value + static_cast<int64_t>(record.offset)};
-    right = right && Get<uint32_t>(bytes.data()) == RecordCrc(bytes, kRecordHeaderBytes + record.body.size(), at);
-    ++count;
+    ++checked.records;
+    if (!sent.has_value()) right = right && ParseRecord(payload.substr(record.offset), {position.value + record.offset}).has_value();
   });
-  return split && right ? std::optional(count) : std::nullopt;
+  return split && right ? std::optional(checked) : std::nullopt;
 }
 
 }  // namespace fulmar::log

@@ -87,20 +87,23 @@ struct RecordView {
 
 // Writes kRecordHeaderBytes to `out`, the checksum still zero: SealRecords fills it where time costs less.
 void PutRecordHeader(char* out, RecordType type, uint32_t body_bytes);
-// Fills the checksum of every record of a payload made by PutRecordHeader. `position` is that of the payload's first byte.
-void SealRecords(char* payload, size_t size, LogPosition position);
-// Copies a payload to `out`, unless that is null, and returns its checksum for the frame header.
-uint32_t CopyPayload(std::string_view payload, char* out);
-// SealRecords() and CopyPayload() in one pass through memory.
-uint32_t SealAndCopyPayload(char* payload, size_t size, LogPosition position, char* out);
+// Fills the checksum of every record of a payload made by PutRecordHeader, and returns that of the payload for the frame header.
+// `position` is that of the payload's first byte. The same pass through memory copies it to `out`, unless that is null.
+uint32_t SealRecords(char* payload, size_t size, LogPosition position, char* out = nullptr);
+// Binds the checksum of a payload to its position, on the way to another replica.
+uint32_t ChecksumAt(uint32_t payload_crc, LogPosition position);
 // The record at the beginning of `bytes`, its checksum verified against its position. Nullopt: damaged or cut off.
 std::optional<RecordView> ParseRecord(std::string_view bytes, LogPosition position);
 // Whether `bytes` begin with a whole record that has a body of this length. Does not look at the checksum.
 bool BeginsWithRecordOf(std::string_view bytes, uint32_t body_bytes);
 // Splits a payload whose checksum is already known to be right. False: lengths do not add up to `record_count` records.
 bool SplitRecords(std::string_view payload, uint32_t record_count, std::vector<RecordView>& out);
-// How many records a payload splits into, every checksum verified; nullopt: it is damaged. `position` is that of its first byte.
-std::optional<uint32_t> CheckRecords(std::string_view payload, LogPosition position);
+struct CheckedPayload {
+  uint32_t records = 0, crc = 0;
+};
+// Verifies a payload that begins at `position`; nullopt: it is damaged. With the ChecksumAt() of its sender, one checksum covers all of it.
+// Without, that of each record is verified.
+std::optional<CheckedPayload> CheckPayload(std::string_view payload, LogPosition position, std::optional<uint32_t> sent = std::nullopt);
 
 }  // namespace fulmar::log
 

@@ -107,8 +107,10 @@ void ParseAll(std::string_view bytes) {
   (void)ParseSegmentHeader(bytes);
   (void)ParseRaftStateSlot(bytes);
   std::vector<RecordView> records;
-  const std::optional<uint32_t> count = CheckRecords(bytes, {7});
-  if (count.has_value()) FULMAR_CHECK(SplitRecords(bytes, *count, records));
+  for (const std::optional<uint32_t> sent : {std::optional<uint32_t>(), {ChecksumAt(common::Crc32c(bytes), {7})}}) {
+    const std::optional<CheckedPayload> checked = CheckPayload(bytes, {7}, sent);
+    if (checked.has_value()) FULMAR_CHECK(SplitRecords(bytes, checked->records, records));
+  }
   const std::optional<RecordView> record = ParseRecord(bytes, {7});
   if (record.has_value()) FULMAR_CHECK(record->body.size() + kRecordHeaderBytes <= bytes.size());
 }

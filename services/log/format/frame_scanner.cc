@@ -46,8 +46,8 @@ FrameScanner::FrameScanner(const common::File& file, LogPosition base, LogCursor
 absl::StatusOr<std::string_view> FrameScanner::Fetch(uint64_t offset, size_t size) {
   const bool inside = offset >= buffer_offset_ && offset + size <= buffer_offset_ + buffer_size_;
   if (!inside) {
-    const size_t wanted = std::max(size, kReadAhead);
-    if (wanted > buffer_capacity_) {
+    const size_t wanted = std::max(size, std::min<size_t>(kReadAhead, ahead_up_to_ - std::min(offset, ahead_up_to_)));
+    if (wanted > buffer_capacity_ || buffer_.use_count() > 1) {
       buffer_ = std::make_unique_for_overwrite<char[]>(wanted);
       buffer_capacity_ = wanted;
     }

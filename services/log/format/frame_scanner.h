@@ -48,6 +48,11 @@ class FrameScanner {
   // The next frame; nullopt when what lies at cursor().position is not one. Errors: as PRead.
   absl::StatusOr<std::optional<ScannedFrame>> Next();
 
+  // The payload of the last frame, to keep it. It keeps all that was read with it, and must not be changed.
+  std::shared_ptr<char[]> Keep(const ScannedFrame& frame) const { return {buffer_, const_cast<char*>(frame.payload.data())}; }
+  // Beyond this position, nothing is read before it is needed.
+  void ReadAheadUpTo(LogPosition position) { ahead_up_to_ = OffsetOf(position); }
+
   const LogCursor& cursor() const { return cursor_; }
   uint64_t OffsetOf(LogPosition position) const {
     return kSegmentHeaderBytes + static_cast<uint64_t>(position.value - base_.value);
@@ -69,7 +74,8 @@ class FrameScanner {
   LogCursor cursor_;
   std::optional<uint64_t> file_bytes_;
   std::vector<RecordView> records_;  // scratch
-  std::unique_ptr<char[]> buffer_;
+  uint64_t ahead_up_to_ = UINT64_MAX;
+  std::shared_ptr<char[]> buffer_;
   size_t buffer_capacity_ = 0;
   uint64_t buffer_offset_ = 0;
   size_t buffer_size_ = 0;

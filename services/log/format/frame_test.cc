@@ -60,17 +60,15 @@ TEST(FrameCopyTest, OnePassGivesThePlainChecksumsWhereverARecordBegins) {
   for (size_t first = 0; first < 3200; ++first) {
     const std::string sealed = Payload({std::string(first, 'a'), "", std::string(5000, 'b')}, position);
     std::string payload = Payload({std::string(first, 'a'), "", std::string(5000, 'b')}, {0});
-    std::string copy(sealed.size(), '?'), second_copy = copy;
+    std::string copy(sealed.size(), '?');
 
-    ASSERT_EQ(SealAndCopyPayload(payload.data(), payload.size(), position, copy.data()), common::Crc32c(sealed));
-    ASSERT_EQ(CopyPayload(sealed, second_copy.data()), common::Crc32c(sealed));
-    ASSERT_EQ(CopyPayload(sealed, nullptr), common::Crc32c(sealed));
+    ASSERT_EQ(SealRecords(payload.data(), payload.size(), position, copy.data()), common::Crc32c(sealed));
 
-    ASSERT_TRUE(payload == sealed && copy == sealed && second_copy == sealed) << first;
+    ASSERT_TRUE(payload == sealed && copy == sealed) << first;
     std::string covered(8, '\0');
     Put<int64_t>(covered.data(), position.value);
     ASSERT_EQ(Get<uint32_t>(sealed.data()), common::Crc32c(covered + sealed.substr(4, kRecordHeaderBytes - 4 + first)));
-    ASSERT_EQ(CheckRecords(sealed, position), 3u);
+    ASSERT_EQ(CheckPayload(sealed, position).value().crc, common::Crc32c(sealed));
   }
 }
 
@@ -160,11 +158,15 @@ TEST(FrameTest, RecordsSplitAndVerifyOneByOne) {
     EXPECT_EQ(alone->body, record.body);
     EXPECT_EQ(alone->type, RecordType::kMessage);
   }
-  EXPECT_EQ(CheckRecords(payload, position), 3u);
-  EXPECT_EQ(CheckRecords(payload, {position.value + 1}), std::nullopt);
-  std::string damaged = payload;
-  damaged.back() ^= 1;
-  EXPECT_EQ(CheckRecords(damaged, position), std::nullopt);
+  for (const std::optional<uint32_t> sent : {std::optional<uint32_t>(), {ChecksumAt(common::Crc32c(payload), position)}}) {
+    EXPECT_EQ(CheckPayload(payload, position, sent).value().records, 3u);
+    EXPECT_FALSE(CheckPayload(payload, {position.value + 1}, sent).has_value());
+    for (size_t at = 0; at < payload.size(); ++at) {
+      std::string damaged = payload;
+      damaged[at] ^= 1;
+      EXPECT_FALSE(CheckPayload(damaged, position, sent).has_value()) << at;
+    }
+  }
   EXPECT_FALSE(SplitRecords(payload, 2, records));
   EXPECT_FALSE(SplitRecords(std::string_view(payload).substr(0, payload.size() - 1), 3, records));
 }

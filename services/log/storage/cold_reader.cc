@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <cstring>
 #include <optional>
 #include <span>
 #include <utility>
@@ -133,13 +132,11 @@ absl::StatusOr<ColdReader::Run> ColdReader::ReadEntries(const Segment& segment, 
                 .record_count = header.record_count,
                 .time_ms = header.time_ms,
                 .begin = header.position,
+                .payload = scanner.Keep(*frame),
                 .payload_bytes = header.payload_bytes,
-                .sealed = true,
+                .checksum = header.payload_crc,
                 .memory_bytes = header.payload_bytes};
-    if (header.payload_bytes > 0) {
-      entry.payload = std::make_shared_for_overwrite<char[]>(header.payload_bytes);
-      std::memcpy(entry.payload.get(), frame->payload.data(), header.payload_bytes);
-    }
+    if (run.entries.empty()) scanner.ReadAheadUpTo({header.position.value + max_bytes});
     bytes += static_cast<int64_t>(kFrameHeaderBytes) + header.payload_bytes;
     run.entries.push_back(std::move(entry));
   }

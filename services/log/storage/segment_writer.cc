@@ -6,7 +6,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/common/base/prefetch.h"
 #include "services/common/base/status.h"
+#include "services/common/encoding/crc32c.h"
 #include "services/log/format/segment_names.h"
 #include "services/log/storage/recovery.h"
 
@@ -36,8 +38,10 @@ constexpr uint64_t kZerosAheadBytes = 1 << 20;
 
 // Seals the entry's records if the shard has not, copies the payload to `out` unless that is null, and returns its checksum.
 uint32_t SealAndCopy(const Entry& entry, char* out) {
-  if (entry.kind != EntryKind::kRecords || entry.sealed) return CopyPayload(entry.payload_view(), out);
-  return SealAndCopyPayload(entry.payload.get(), entry.payload_bytes, entry.payload_begin(), out);
+  if (entry.kind == EntryKind::kRecords && !entry.checksum.has_value())
+    return SealRecords(entry.payload.get(), entry.payload_bytes, entry.payload_begin(), out);
+  if (out != nullptr) common::CopyPrefetching(entry.payload_view(), out);
+  return entry.checksum.has_value() ? *entry.checksum : common::Crc32c(entry.payload_view());
 }
 
 // A full disk is the one thing that may get better by waiting.

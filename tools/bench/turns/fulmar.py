@@ -11,6 +11,9 @@ from turns.processes import PATIENCE_SECONDS, Failure, Process, Site, cpu_second
 from turns.rounds import RETENTION_BYTES, TOPICS, Figures, Load, figures_of
 
 CLIENTS = {"stream": ["--stream"], "official": ["--receives=8"], "library": ["--library"]}
+# These have a connection to each of three peers, and as many receives at each.
+SPREAD_CLIENTS = {"stream-spread": ["--stream", "--receives=3"], "official-spread": ["--receives=9"]}
+MOST_LAG = 4  # entries that may be on their way when a turn has ended
 
 
 class Fulmar:
@@ -24,6 +27,7 @@ class Fulmar:
         self.endpoint = free_address()
         self.processes: dict[str, Process] = {}  # by address
         self.metered: list[Process] = []
+        self.brokers: list[str] = []  # the addresses of the shard's replicas
         self.metrics: dict[str, str] = {}  # by address
         self.flags = [f"--broker.retention.bytes={retention_bytes}", "--broker.retention.check_interval=500ms"]
         known = run(programs / "fulmar", "config", "--describe")
@@ -44,9 +48,6 @@ class Fulmar:
         self.metered[0].wait_until(self._leader, "see a shard with all its replicas")
         self.endpoint = self._leader()
         return self
-
-    def followers(self) -> list[str]:
-        return [address for address in self.brokers if address != self.endpoint]
 
     def cluster(self, replicas: int) -> Self:
         """Clients call the gateway, and only its CPU time counts."""
@@ -76,6 +77,12 @@ class Fulmar:
         """Lets all servers end by themselves, the last one first."""
         for process in reversed(self.processes.values()):
             process.stop()
+
+    def check_level(self) -> None:
+        """A replica that has not kept up has not spent its CPU time either."""
+        lag = max((one["lag"] for one in self._replicas()), default=0) if len(self.brokers) > 1 else 0
+        if lag > MOST_LAG:
+            raise Failure(f"a replica of {self.name} has ended {lag:,} entries behind")
 
     def is_deleting(self) -> bool:
         """Whether retention has removed the first segment of each shard's log."""
@@ -108,10 +115,12 @@ class Fulmar:
         settle(list(self.processes.values()))
         return self
 
+    def _replicas(self) -> list[dict[str, Any]]:
+        return list(json.loads(self.ctl("--output=json", "shard", "list", "shard-0"))[0]["replicas"])
+
     def _leader(self) -> str:
         """Its address; empty until all other replicas follow it."""
-        shards = json.loads(self.ctl("--output=json", "shard", "list"))
-        replicas = [one for shard in shards for one in shard["replicas"] if one["endpoint"] in self.brokers]
+        replicas = self._replicas()
         if sum(one["role"] == "follower" and one["active"] for one in replicas) < len(self.brokers) - 1:
             return ""
         return next((str(one["endpoint"]) for one in replicas if one["role"] == "leader"), "")
@@ -123,18 +132,20 @@ def children_seconds() -> float:
 
 
 class Bench:
-    """A system: fulmar-bench from the folder `programs`, as one of CLIENTS."""
+    """A system: fulmar-bench from the folder `programs`, as one of CLIENTS or SPREAD_CLIENTS."""
 
     def __init__(self, programs: pathlib.Path, server: Fulmar, client: str) -> None:
         self.server = server
-        self.command = [programs / "fulmar-bench", "--output=json", "end-to-end", *CLIENTS[client]]
-        self.command += [f"--endpoint={server.endpoint}", "--warm-up=0s"]
+        self.endpoints = server.brokers if client in SPREAD_CLIENTS else [server.endpoint]
+        self.command = [programs / "fulmar-bench", "--output=json", "end-to-end", *(CLIENTS | SPREAD_CLIENTS)[client]]
+        self.command += [f"--endpoint={','.join(self.endpoints)}", "--warm-up=0s"]
 
     def __call__(self, load: Load, topic: str = "") -> Figures:
         topic = topic or next(TOPICS)
         server, client = cpu_seconds(self.server.metered), children_seconds()
         report = self._run_beside_rival(load, topic) if load.drop else self._run(load, topic)
         client = children_seconds() - client
+        self.server.check_level()
         settle(list(self.server.processes.values()))
         return figures_of(report, cpu_seconds(self.server.metered) - server, client) | {
             "deleting": self.server.is_deleting(),
@@ -145,7 +156,8 @@ class Bench:
 
     def _run(self, load: Load, topic: str) -> Any:
         flags = [f"--topic={topic}", f"--group={topic}", f"--duration={load.seconds * 1000:.0f}ms", "--check"]
-        for name in ("rate", "body_bytes", "batch", "in_flight", "connections", "max_ahead"):
+        flags.append(f"--connections={load.connections * len(self.endpoints)}")
+        for name in ("rate", "body_bytes", "batch", "in_flight", "max_ahead"):
             flags.append(f"--{name.replace('_', '-')}={getattr(load, name)}")
         if load.groups:
             flags += ["--type=fifo", f"--message-groups={load.groups}"]

@@ -18,3 +18,19 @@ LOADS = {
 }
 # These run through a gateway to three replicas.
 REPLICATED = {f"replicated {name}": LOADS[name] for name in ("1 KiB", "single", "light")}
+PEERS = {
+    "single": SINGLE,
+    "light": LOADS["light"],
+    "batches": [*SINGLE, "--connections=1", "--batch=128", "--max-ahead=20480"],
+    "1 KiB": KIBIBYTE,
+}
+# These run on three peers: all at the leader, or with a connection and as many receives at each peer.
+AT_LEADER = {f"peers {name}": load for name, load in PEERS.items()}
+SPREAD = {
+    f"spread {name}": [
+        *(word for word in load if not word.startswith(("--connections", "--receives"))),
+        "--connections=3",
+        "--receives=3" if "--stream" in load else "--receives=9",
+    ]
+    for name, load in PEERS.items()
+}
