@@ -25,9 +25,9 @@ absl::Duration TimeFor(const common::CallContext& context, absl::Duration now) {
 
 // A producer may choose one of its topic's shards, except for a message group or a dedup window.
 CallTarget TargetWithChoice(const PassedMethod& method, std::string_view request, const common::CallContext& context, ShardsClient& shards) {
-  CallTarget target = TargetOf(method, request, v2edge::CallInfoOf(context).name_space);
-  const std::string_view chosen = context.Header("x-fulmar-shard");
-  if (chosen.empty() || !target.is_send || !target.message_group.empty()) return target;
+  CallTarget target = TargetOf(method, request, v2edge::NamespaceOf(context));
+  const std::string_view chosen = target.is_send ? context.Header("x-fulmar-shard") : "";
+  if (chosen.empty() || !target.message_group.empty()) return target;
   const std::vector<std::string> holders = shards.ChoicesOf(target.topic);
   if (holders.size() > 1 && std::find(holders.begin(), holders.end(), chosen) != holders.end()) target.shard = chosen;
   return target;

@@ -130,6 +130,8 @@ void AddPart(std::vector<OutBytes>& parts, uint32_t field, const std::string& he
 std::vector<OutBytes> EncodeReplicaMessage(const Sender& from, log::ReplicaMessage message) {
   std::vector<OutBytes> parts(1);
   parts.reserve(1 + message.payloads.size());
+  constexpr size_t kUsualHeadBytes = 192;
+  parts[0].head.reserve(kUsualHeadBytes + message.raft.size());
   wire::Writer write(parts[0].head);
   write.BytesIfSet(1, from.shard);
   write.NumberIfSet(2, static_cast<int64_t>(from.id));

@@ -9,6 +9,7 @@ namespace fulmar::v2edge {
 // From the metadata of a call; the views live as long as `context`. Of a header that comes twice (Go repeats them when it sends again) the
 // first counts.
 CallInfo CallInfoOf(const common::CallContext& context);
+std::string_view NamespaceOf(const common::CallContext& context);
 
 }  // namespace fulmar::v2edge
 

@@ -44,9 +44,10 @@ void CallContext::Begin(std::string peer, bool is_certified, uint64_t connection
   peer_ = std::move(peer);
   connection_id_ = connection_id;
   is_certified_ = is_certified;
-  const absl::Duration timeout = ParseGrpcTimeout(Header("grpc-timeout"));
-  if (timeout != absl::InfiniteDuration()) deadline_ = SystemClock().Steady() + timeout;
+  SetTimeout(ParseGrpcTimeout(Header("grpc-timeout")));
 }
+
+void CallContext::SetTimeout(absl::Duration timeout) { deadline_ = timeout == absl::InfiniteDuration() ? timeout : SystemClock().Steady() + timeout; }
 
 absl::Duration CallContext::Remaining() const { return deadline_ == absl::InfiniteDuration() ? deadline_ : deadline_ - SystemClock().Steady(); }
 

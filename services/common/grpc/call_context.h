@@ -45,6 +45,8 @@ class CallContext {
   size_t header_bytes() const { return header_bytes_; }
   // All headers are there.
   void Begin(std::string peer, bool is_certified = false, uint64_t connection_id = 0);
+  // Replaces the deadline of the headers.
+  void SetTimeout(absl::Duration timeout);
   void SetCaller(security::Caller caller) { caller_ = std::move(caller); }
 
  private:

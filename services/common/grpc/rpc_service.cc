@@ -115,13 +115,9 @@ void RpcDispatcher::Add(const RpcService& service, const std::string& addressee)
   }
 }
 
-const RpcDispatcher::Served* RpcDispatcher::Find(const CallContext& context) const {
-  const std::string_view path = context.Header(":path");
-  if (!addressed_.empty()) {
-    const std::string_view agent = context.Header("user-agent");
-    if (const auto own = addressed_.find(agent.substr(0, agent.find(' '))); own != addressed_.end()) {
-      if (const auto found = own->second.find(path); found != own->second.end()) return &found->second;
-    }
+const RpcDispatcher::Served* RpcDispatcher::Find(std::string_view path, std::string_view addressee) const {
+  if (const auto own = addressed_.empty() ? addressed_.end() : addressed_.find(addressee); own != addressed_.end()) {
+    if (const auto found = own->second.find(path); found != own->second.end()) return &found->second;
   }
   const auto found = methods_.find(path);
   return found == methods_.end() ? nullptr : &found->second;
@@ -161,32 +157,31 @@ absl::StatusOr<std::shared_ptr<ServerCall>> RpcDispatcher::OpenLocally(const Loc
   return call->shared_from_this();
 }
 
-absl::StatusOr<std::shared_ptr<ServerCall>> RpcDispatcher::OpenLocally(absl::Span<const Http2Field> headers, std::string address, security::Caller user,
-                                                                       std::shared_ptr<LocalCaller> caller) {
+absl::StatusOr<std::shared_ptr<ServerCall>> RpcDispatcher::OpenLocally(CallContext context, std::string_view addressee, std::shared_ptr<LocalCaller> caller) {
   auto* const call = static_cast<ServerCall*>(Accept());
   if (call == nullptr) return TooManyOpenCalls();
-  BeginLocally(*call, headers, std::move(address), std::move(user), std::move(caller));
+  call->context() = std::move(context);
+  BeginLocally(*call, addressee, std::move(caller));
   return call->shared_from_this();
 }
 
 void RpcDispatcher::BeginLocally(ServerCall& call, const LocalCall& local, ServerCall::LocalDone done) {
-  Http2Fields headers = {{":path", local.path}};
-  for (const auto& [name, value] : local.headers) headers.push_back({name, value});
-  BeginLocally(call, headers, local.address, local.caller, std::make_shared<WholeAnswer>(call, std::move(done)));
+  CallContext& context = call.context();
+  context.AddHeader(":path", local.path);
+  for (const auto& [name, value] : local.headers) context.AddHeader(name, value);
+  context.Begin(local.address);
+  context.SetCaller(local.caller);
+  BeginLocally(call, /*addressee=*/"", std::make_shared<WholeAnswer>(call, std::move(done)));
   call.WriteLocally(SharedBytes(local.request));
   call.EndWritingLocally();
 }
 
-void RpcDispatcher::BeginLocally(ServerCall& call, absl::Span<const Http2Field> headers, std::string address, security::Caller user,
-                                 std::shared_ptr<LocalCaller> caller) {
+void RpcDispatcher::BeginLocally(ServerCall& call, std::string_view addressee, std::shared_ptr<LocalCaller> caller) {
   call.local_ = std::make_unique<ServerCall::Local>();
   call.local_->caller = std::move(caller);
   CallContext& context = call.context();
-  for (const auto& [name, value] : headers) context.AddHeader(name, value);
-  context.Begin(std::move(address));
-  context.SetCaller(std::move(user));
   context.is_local_ = true;
-  const Served* const served = Find(context);
+  const Served* const served = Find(context.Header(":path"), addressee);
   if (served == nullptr) return call.Finish({grpc::StatusCode::UNIMPLEMENTED, absl::StrCat("this server does not offer ", context.Header(":path"))});
   call.service_ = served->service;
   Start(call, *served);
@@ -198,7 +193,8 @@ void RpcDispatcher::Begin(ServerCall& call) {
   if (!absl::StartsWith(context.Header("content-type"), "application/grpc")) return call.EndAsHttp("415");
   if (context.header_bytes() > options_.max_header_bytes)
     return call.Finish({grpc::StatusCode::RESOURCE_EXHAUSTED, absl::StrCat("the metadata of a call have at most ", options_.max_header_bytes, " bytes")});
-  const Served* const served = Find(context);
+  const std::string_view agent = addressed_.empty() ? "" : context.Header("user-agent");
+  const Served* const served = Find(context.Header(":path"), agent.substr(0, agent.find(' ')));
   if (served == nullptr) return call.Finish({grpc::StatusCode::UNIMPLEMENTED, ""});
   const RpcService& service = *served->service;
   call.service_ = &service;

@@ -18,7 +18,6 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/synchronization/mutex.h"
-#include "absl/types/span.h"
 #include "services/common/grpc/rpc_call.h"
 #include "services/common/security/guess_turns.h"
 #include "services/common/system/system_clock.h"
@@ -203,10 +202,9 @@ class RpcDispatcher {
   // The same on the loop, also for a stream of responses: `done` gets each after its prefix of 5 bytes, never inside this call. The call stays open
   // until ServerCall::CloseLocally(), which cancels it if it comes before `done`. Errors: TooManyRequests.
   absl::StatusOr<std::shared_ptr<ServerCall>> OpenLocally(const LocalCall& local, ServerCall::LocalDone done);
-  // The same for a call of any kind, whose requests and responses `caller` handles one by one. `headers` are used before the return, and include ":path".
-  // No clock ends such a call, and it does not notice when `user` loses rights: both are left to the caller.
-  absl::StatusOr<std::shared_ptr<ServerCall>> OpenLocally(absl::Span<const Http2Field> headers, std::string address, security::Caller user,
-                                                          std::shared_ptr<LocalCaller> caller);
+  // The same for a call of any kind to `addressee`, whose requests and responses `caller` handles one by one. `context` says what is called, and by whom.
+  // No clock ends such a call, and it does not notice when its user loses rights: both are left to the caller.
+  absl::StatusOr<std::shared_ptr<ServerCall>> OpenLocally(CallContext context, std::string_view addressee, std::shared_ptr<LocalCaller> caller);
   // Any other thread: until every call has been answered by whoever owes it and is gone, but no longer than `patience`.
   void WaitUntilEmpty(absl::Duration patience);
 
@@ -222,9 +220,9 @@ class RpcDispatcher {
   };
 
   // Null: no service has the method.
-  const Served* Find(const CallContext& context) const;
+  const Served* Find(std::string_view path, std::string_view addressee) const;
   void Begin(ServerCall& call);
-  void BeginLocally(ServerCall& call, absl::Span<const Http2Field> headers, std::string address, security::Caller user, std::shared_ptr<LocalCaller> caller);
+  void BeginLocally(ServerCall& call, std::string_view addressee, std::shared_ptr<LocalCaller> caller);
   void BeginLocally(ServerCall& call, const LocalCall& local, ServerCall::LocalDone done);
   // The call may have to wait: for the key of its token, or for its turn after wrong signatures.
   void IdentifyAndStart(ServerCall& call, const Served& served);

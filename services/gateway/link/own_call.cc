@@ -2,7 +2,10 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
+#include "services/common/grpc/addressee.h"
 #include "services/common/grpc/grpc_status.h"
+#include "services/v2/call_info.h"
 
 namespace fulmar::gateway {
 namespace {
@@ -15,10 +18,16 @@ common::SharedBytes InOnePiece(common::OutBytes message) {
 
 }  // namespace
 
-void OwnCall::Begin(const Head& head, common::Http2Fields& fields) {
-  const common::CallContext* const client = head.client;
-  auto call = env().dispatcher->OpenLocally(fields, client == nullptr ? "" : client->peer(),
-                                            client == nullptr ? security::Caller() : client->caller(),
+void OwnCall::Begin(const Head& head) {
+  common::CallContext context = head.client != nullptr ? *head.client : common::CallContext();
+  if (head.client != nullptr) {
+    // The broker leaves to the gateway what concerns the client's connection, and does not count refusals again.
+    context.AddHeader(v2edge::kConnectionHeader, absl::AlphaNum(context.connection_id()).Piece());
+  } else {
+    context.AddHeader(":path", absl::StrCat("/", head.service, "/", head.method));
+  }
+  context.SetTimeout(head.timeout);
+  auto call = env().dispatcher->OpenLocally(std::move(context), common::kToBroker,
                                             std::static_pointer_cast<OwnCall>(shared_from_this()));
   if (!call.ok()) return End(absl::UnavailableError(call.status().message()));
   call_ = *std::move(call);

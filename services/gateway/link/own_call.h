@@ -12,8 +12,8 @@
 
 namespace fulmar::gateway {
 
-// A call to the broker in this process. Its handler runs at once, on this loop and with the client's own rights, and
-// gets the bytes that the client has sent. Nothing is encoded, signed or copied on the way.
+// A call to the broker in this process. Its handler runs at once, on this loop and with the client's own headers and
+// rights, and gets the bytes that the client has sent. Nothing is encoded, signed or copied on the way.
 //
 // The client's call stays with the gateway, which ends it when its user loses rights, and can repeat it at a new
 // leader.
@@ -26,7 +26,7 @@ class OwnCall final : public ShardCall, public common::LocalCaller {
   size_t unsent_bytes() const override { return call_ == nullptr ? 0 : call_->unread_bytes(); }
 
  private:
-  void Begin(const Head& head, common::Http2Fields& fields) override;
+  void Begin(const Head& head) override;
   void OpenWindow() override;
   void OnTaken() override;
   void Cancel() override { Abort(absl::CancelledError()); }

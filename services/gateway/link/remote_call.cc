@@ -1,31 +1,62 @@
 #include "services/gateway/link/remote_call.h"
 
+#include <algorithm>
+#include <cstdint>
+#include <iterator>
+
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "services/common/grpc/addressee.h"
 #include "services/common/grpc/grpc_status.h"
+#include "services/v2/call_info_convert.h"
 
 namespace fulmar::gateway {
+namespace {
 
-void RemoteCall::Begin(const Head& head, common::Http2Fields& fields) {
+// The client's headers that brokers read (v2edge::CallInfoOf). Its signature has been checked here; the broker gets
+// ours, and in whose name we ask. The request id is new in each call, and would push these out of HPACK's table.
+constexpr std::string_view kPassedHeaders[] = {"x-mq-client-id",      "x-mq-language",      "x-mq-namespace",
+                                               "x-mq-client-version", v2edge::kNonceHeader, v2edge::kGuestHeader};
+constexpr size_t kOwnHeaders = 13;
+
+// Rounded up. Empty beyond the eight digits that gRPC allows, which are 27 hours.
+std::string GrpcTimeoutOf(absl::Duration timeout) {
+  const int64_t ms = std::max<int64_t>(absl::ToInt64Milliseconds(timeout), 0);
+  return ms < 99'999'999 ? absl::StrCat(ms + 1, "m") : "";
+}
+
+}  // namespace
+
+void RemoteCall::Begin(const Head& head) {
   if (const absl::Status& failure = link_.CheckReachable(); !failure.ok()) return OnEnd(failure);
-  // HTTP/2 wants the names with a colon first.
-  fields.insert(fields.begin(),
-                {{":method", "POST"}, {":scheme", link_.is_tls_ ? "https" : "http"}, {":authority", link_.endpoint_}});
+  const std::string path = absl::StrCat("/", head.service, "/", head.method), timeout = GrpcTimeoutOf(head.timeout);
+  security::AccessControl::OwnProof proof;
+  if (env().access != nullptr) proof = env().access->SignOwnCall();
+  common::Http2Fields fields = {{":method", "POST"},
+                                {":scheme", link_.is_tls_ ? "https" : "http"},
+                                {":path", path},
+                                {":authority", link_.endpoint_},
+                                {"content-type", "application/grpc"},
+                                {"te", "trailers"},
+                                {"user-agent", common::kToBroker}};
+  fields.reserve(kOwnHeaders + std::size(kPassedHeaders));
   const auto add = [&fields](std::string_view name, std::string_view value) {
     if (!value.empty()) fields.push_back({name, value});
   };
-  add("content-type", "application/grpc");
-  add("te", "trailers");
-  security::AccessControl::OwnProof proof;
-  if (env().access != nullptr) proof = env().access->SignOwnCall();
+  add("grpc-timeout", timeout);
   add("authorization", proof.authorization);
   add("x-mq-date-time", proof.date_time);
-  std::string user;
+  std::string connection, user;
   std::shared_ptr<const std::string> token;
   if (head.client != nullptr) {
+    for (const std::string_view name : kPassedHeaders) add(name, head.client->Header(name));
+    connection = absl::StrCat(head.client->connection_id());
     if (head.client->caller().is_limited()) user = head.client->caller().ToPassOn();
+    if (head.tells_address) add(v2edge::kAddressHeader, head.client->peer());
     token = head.client->caller().token();
     if (token != nullptr) add(security::kSessionTokenHeader, *token);
   }
+  add(v2edge::kConnectionHeader, connection);
   add(security::kPassedForHeader, user);
   self_ = shared_from_this();
   link_.client_.Start(*this, fields, head.timeout);

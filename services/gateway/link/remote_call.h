@@ -12,8 +12,7 @@
 
 namespace fulmar::gateway {
 
-// A call to a broker in another process, over the link's connection. The client's signature has been checked here; the
-// broker gets ours, and in whose name we ask.
+// A call to a broker in another process, over the link's connection.
 class RemoteCall final : public ShardCall, private common::Http2Call {
  public:
   RemoteCall(ShardLink& link, Wake wake) : ShardCall(link, std::move(wake)), link_(link) {}
@@ -23,7 +22,7 @@ class RemoteCall final : public ShardCall, private common::Http2Call {
   size_t unsent_bytes() const override { return Http2Call::unsent_bytes(); }
 
  private:
-  void Begin(const Head& head, common::Http2Fields& fields) override;
+  void Begin(const Head& head) override;
   void OpenWindow() override { WidenWindow(kCallWindowBytes); }
   void OnTaken() override { Consumed(std::exchange(owed_bytes_, 0)); }
   void Cancel() override { Http2Call::Cancel(absl::CancelledError()); }

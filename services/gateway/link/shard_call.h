@@ -26,7 +26,7 @@ class ShardCall : public std::enable_shared_from_this<ShardCall> {
   // Used only inside Start().
   struct Head {
     std::string_view service, method;
-    const common::CallContext* client = nullptr;  // in whose name the call is made; null: in our own
+    const common::CallContext* client = nullptr;  // that has called this method; null: the call is our own
     absl::Duration timeout = absl::InfiniteDuration();
     bool tells_address = false;  // of the client, for `fulmarctl client list`
   };
@@ -65,8 +65,7 @@ class ShardCall : public std::enable_shared_from_this<ShardCall> {
   ShardCall(const ShardLink& link, Wake wake)
       : env_(link.env_), wake_(std::move(wake)), has_window_(link.lane_ != Lane::kOffers) {}
 
-  // `fields` has the headers that say what is called, and for which client.
-  virtual void Begin(const Head& head, common::Http2Fields& fields) = 0;
+  virtual void Begin(const Head& head) = 0;
   virtual void OpenWindow() = 0;
   // All messages that have come are taken.
   virtual void OnTaken() = 0;
