@@ -71,11 +71,11 @@ bool Recovery::Overrule(const std::string& log, absl::Duration lately) {
 // A service that has started empty has a new cluster, which its shards take only when they are back. It has nothing
 // that a stranger could harm until the first one is, and that one names the others.
 bool Recovery::IsStranger(const index::ShardLog& shard, const History& own) const {
-  const OffsetState::Sizes sizes = state_.GetSizes();
-  if (!AreOfTwoClusters(shard.history, own) || sizes.topics + sizes.groups == 0) return false;
+  if (!AreOfTwoClusters(shard.history, own)) return false;
   if (state_.FirstLogOf(shard.name).has_value()) return !state_.KnowsLog(shard);
-  return !record_.awaited.contains(shard.name) && !record_.given_up.contains(shard.name) &&
-         !state_.IsDraining(shard.name);
+  const OffsetState::Sizes sizes = state_.GetSizes();
+  return sizes.topics + sizes.groups > 0 && !record_.awaited.contains(shard.name) &&
+         !record_.given_up.contains(shard.name) && !state_.IsDraining(shard.name);
 }
 
 // If both logs were restored twice, neither has seen the first restore of the other. But a log that comes fresh from a
@@ -90,7 +90,16 @@ bool Recovery::GoesBack(const index::ShardLog& shard, Term term, const History& 
   return last->HasReplaced(shard.history) || (is_other && both_have_served);
 }
 
-absl::Status Recovery::CheckHistories(const index::ShardLog& shard, Term term, const History& own) const {
+// A known shard has served with a service that had started empty, and this is the own folder again. It gets back what
+// has changed meanwhile, which is no further loss.
+bool Recovery::IsBackFromEmptyStart(const index::ShardLog& shard, Term term, const History& own) const {
+  const Epoch seen = shard.of_store.epoch();
+  const bool is_other = seen.history.id != 0 && own.id != 0 && seen.history.id != own.id && !IsRestored(seen);
+  return is_other && HasSeenLately(shard, term) && record_.phase == kSettled && state_.KnowsLog(shard) &&
+         KindOf(shard) == Claimant::kKnown && !reported_.contains(shard.name);
+}
+
+absl::Status Recovery::CheckHistories(const index::ShardLog& shard, Term term, const History& own) {
   if (shard.of_store.HasReplaced(own) && HasSeenLately(shard, term) &&
       !IsOverruled(own_name_, shard.of_store.history.id)) {
     return absl::UnavailableError(
@@ -99,8 +108,10 @@ absl::Status Recovery::CheckHistories(const index::ShardLog& shard, Term term, c
                      own_name_, "`"));
   }
   const bool is_stranger = IsStranger(shard, own);
-  if ((!is_stranger && !GoesBack(shard, term, own)) || IsOverruled(shard.name, shard.history.id))
+  if ((!is_stranger && !GoesBack(shard, term, own)) || IsOverruled(shard.name, shard.history.id)) {
+    if (IsBackFromEmptyStart(shard, term, own)) Await(state_.Shards(), kRecovering);
     return absl::OkStatus();
+  }
   return absl::FailedPreconditionError(absl::StrCat(
       "either this log of '", shard.name, "' or the offset service has a data folder ",
       is_stranger ? "of another cluster" : "that a restore or recovery has replaced",

@@ -47,7 +47,7 @@ class Recovery {
   // Whether the histories of the shard and of the service (`own`) belong together, or an operator has accepted that
   // they do not. Every call of a shard must pass this before it has any effect. Errors: Unavailable (the shard has seen
   // `own` replaced), FailedPrecondition (any other mismatch).
-  absl::Status CheckHistories(const index::ShardLog& shard, Term term, const History& own) const;
+  absl::Status CheckHistories(const index::ShardLog& shard, Term term, const History& own);
   // The same for the shard's leader, whose refusal is noted for Overrule().
   absl::Status Admit(const index::ShardLog& shard, Term term, const History& own);
   // Lets a log pass that was refused in the last `lately`. Returns false if there is none.
@@ -89,6 +89,7 @@ class Recovery {
   void NoteRefusal(const std::string& log, uint64_t history);
   bool IsStranger(const index::ShardLog& shard, const History& own) const;
   bool GoesBack(const index::ShardLog& shard, Term term, const History& own) const;
+  bool IsBackFromEmptyStart(const index::ShardLog& shard, Term term, const History& own) const;
   const index::Sighting* LastSeen(const std::string& shard) const;
   Claimant KindOf(const index::ShardLog& shard) const;
   // The phase becomes at least `phase`, unless nobody is awaited.

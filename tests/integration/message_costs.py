@@ -82,6 +82,5 @@ def _(context):
     cluster = Machines(context, "--server.loops=1", form=Peer)
     leader = cluster.all[0]
     cluster.lead_with(leader, leader.server)
-    leader.server.ctl("topic", "create", "t")
 
     check_costs(context, leader.server, {peer.server: 1 for peer in cluster.all} | {leader.server: 3})

@@ -25,7 +25,9 @@ from classic_consumer import Consumer
 from classic_groups import CONNECTIONS
 from full_disks import need_mounts
 from harness import NO_SECOND_PORT, Server, case, check, free_address, port_of, same, until
+from promise_table.stream_wire import Stream
 from released_programs import released_folder
+from streams import batch
 
 
 def await_voters(cluster, numbers):
@@ -135,6 +137,21 @@ def _(context):
     same(local_sockets(), before, "local sockets")
     same(server.metric('fulmar_rpc_requests_total{code="OK",rpc="SendMessage"}'), 1, "counted sends")
     check("hello" in server.ctl(*secure, "receive", "t", "--group", "g", "--ack"), "the message")
+
+
+@case("peers: an operator's disconnect ends a producer's stream at the leader and at a follower")
+def _(context):
+    cluster = Machines(context, form=Peer)
+    cluster.lead_with(cluster.all[0])
+    for peer in cluster.all[:2]:
+        stream = Stream(peer.server.endpoint, "Publish")
+        stream.send(batch([b"first"]))
+        check(stream.receive() is not None, stream.end)
+        (client,) = peer.server.json("client", "list")
+
+        peer.server.ctl("client", "disconnect", client["id"])
+
+        check(stream.receive() is None and "disconnected" in str(stream.end), stream.end)
 
 
 def check_standalone_grows(context, programs):

@@ -26,10 +26,10 @@ def restore(context, server, *flags):
     context.fulmar("restore", "--from", "backup", "--data", server.data)
 
 
-def has_cluster(context, server):
-    target = context.dir / f"backup-of-{server.data.name}"
+def cluster_of(context, server):
+    target = context.dir / f"backup-{time.monotonic_ns()}"
     context.fulmar("backup", "--data", server.data, "--to", target)
-    return int(history_in(target)["broker"]["cluster"], 16) != 0
+    return int(history_in(target)["broker"]["cluster"], 16)
 
 
 def swap_folders(context, servers):
@@ -133,7 +133,7 @@ def _(context):
     sent = {ours: ours.send(2, "ours"), theirs: theirs.send(2, "theirs")}
     brokers = [ours.brokers[0], theirs.brokers[0]]
     for broker in brokers:
-        until(lambda one=broker: has_cluster(context, one), FILL_SECONDS, "the shard has stored its cluster")
+        until(lambda one=broker: cluster_of(context, one), FILL_SECONDS, "the shard has stored its cluster")
 
     swap_folders(context, brokers)
     await_stranger(ours)
@@ -156,7 +156,7 @@ def _(context):
     theirs.ctl("topic", "delete", "deleted-there", "--force")
     sent = {ours: ours.send(2, "ours"), theirs: theirs.send(2, "theirs")}
     for broker in ours.brokers + theirs.brokers:
-        until(lambda one=broker: has_cluster(context, one), FILL_SECONDS, "the shard has stored its cluster")
+        until(lambda one=broker: cluster_of(context, one), FILL_SECONDS, "the shard has stored its cluster")
     exports = {cluster: cluster.ctl("export") for cluster in sent}
     services = [ours.offsets[0], theirs.offsets[0]]
 
@@ -173,6 +173,32 @@ def _(context):
         ours.ctl("shard", "transfer", "shard-0")
         ours.ctl("send", "deleted-there", "it is still here")
     await_well(ours)
+
+
+@case("restored replicas: the notice of an empty start ends when the offset service has its own folder again")
+def _(context):
+    cluster = Cluster(context, offsets=1, brokers=1)
+    service, broker = cluster.offsets[0], cluster.brokers[0]
+    cluster.ctl("topic", "create", "t", "--queues", 1)
+    sent = cluster.send(2, "before")
+    until(lambda: cluster_of(context, broker), FILL_SECONDS, "the shard has stored its cluster")
+    first = cluster_of(context, broker)
+    service.stop()
+    own = service.data.rename(context.dir / "own")
+    service.start()
+    until(lambda: cluster_of(context, broker) != first, FILL_SECONDS, "the shard has joined the empty service")
+    cluster.registry.await_recovery()
+    cluster.ctl("topic", "create", "meanwhile")
+    cluster.ctl("send", "meanwhile", "hello")
+
+    service.stop()
+    shutil.rmtree(service.data)
+    own.rename(service.data)
+    service.start()
+
+    until(lambda: "meanwhile" in cluster.registry.run_ctl("topic", "list").stdout, FILL_SECONDS, "it is given back")
+    await_well(cluster)
+    same(set(cluster.receive("g", len(sent))), sent, "messages")
 
 
 @case("restored replicas: one gives way to an intact majority that starts just after it")

@@ -126,7 +126,7 @@ class LossesRun {
   }
 
   void Step() {
-    const uint64_t dice = Below(107);
+    const uint64_t dice = Below(108);
     const size_t shard = Below(kShards);
     const std::string name = kNames[Below(std::size(kNames))];
     const DeletedRef::Kind kind = Below(2) == 0 ? DeletedRef::kTopic : DeletedRef::kGroup;
@@ -147,6 +147,7 @@ class LossesRun {
     if (dice < 100) return StartOnForeignFolder(shard);
     if (dice < 101) return StartOnSnapshot(shard);
     if (dice < 102) return StartServiceOnForeignFolder();
+    if (dice < 103) return StartServiceEmptyByMistake();
     Settle();
   }
 
@@ -506,7 +507,27 @@ class LossesRun {
       Fail("goes back: the service does not name its loss");
   }
 
-  // Its topics and groups have our names, and it has deleted one of each.
+  // The operator goes on for a while, and then attaches the own folder again.
+  void StartServiceEmptyByMistake() {
+    if (!HasHistories()) return;
+    Settle();
+    Tell("start the service empty by mistake");
+    const Volume own = RestartService(Volume(), As::kLeft);
+    cluster_.Pass(absl::Seconds(5));
+    if (Below(2) == 0) cluster_.offsets().NameCluster(cluster_.random().Next());
+    cluster_.Pass(absl::Seconds(5));
+    ChangeTopic(kNames[Below(std::size(kNames))]);
+    cluster_.Pass(absl::Seconds(5));
+    LookAtCopies();
+    Tell("start the service on its own folder");
+    RestartService(own, As::kLeft);
+    replaced_service_.clear();
+    ++losses_of_service_;
+    has_had_two_clusters_ = true;
+    Settle();
+  }
+
+  // It has no topics and groups, or they have our names, and it has deleted one of each.
   void StartServiceOnForeignFolder() {
     if (!HasHistories()) return;
     Settle();
@@ -515,9 +536,11 @@ class LossesRun {
     while (foreign.size() < kShards) foreign.AddShard();
     foreign.Pass(cluster_.now() - foreign.now());
     offset::OffsetNode& service = foreign.service();
-    for (const char* const name : kNames)
-      FULMAR_CHECK(service.Ensure({.name = name, .queues = 2}).ok() && service.EnsureGroup(name).ok());
-    FULMAR_CHECK(service.DeleteTopic(kNames[0]).ok() && service.DeleteGroup(kNames[1]).ok());
+    if (Below(4) != 0) {
+      for (const char* const name : kNames)
+        FULMAR_CHECK(service.Ensure({.name = name, .queues = 2}).ok() && service.EnsureGroup(name).ok());
+      FULMAR_CHECK(service.DeleteTopic(kNames[0]).ok() && service.DeleteGroup(kNames[1]).ok());
+    }
     foreign.Pass(absl::Seconds(5));
     if (!CheckServiceIsRefused(TakeSnapshot(service.files(), service.options().log.dir), "mixed up").losses.empty())
       Fail("mixed up: the service of another cluster names a loss");

@@ -168,7 +168,10 @@ bool StreamHandler::Disconnect(std::string_view client_id) {
   bool had_one = false;
   for (Call* const call : of_loop_.here().open) {
     if (v2edge::CallInfoOf(call->context()).client_id != client_id) continue;
-    call->Stop(errors::HaNotAvailable("an operator has disconnected the client; open a new stream"));
+    constexpr std::string_view kWhy = "an operator has disconnected the client; open a new stream";
+    // A gateway hides other ends of a producer's stream from its client.
+    const bool tells_gateway = call->publishes() && v2edge::CallInfoOf(call->context()).is_passed_on;
+    call->Stop(tells_gateway ? absl::AbortedError(kWhy) : errors::HaNotAvailable(kWhy));
     had_one = true;
   }
   return had_one;

@@ -49,7 +49,9 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Create(GrpcServerOptions
 GrpcServer::Part::Part(EventLoop& loop, const GrpcServerOptions& options, std::shared_ptr<RpcDispatcher::Shared> shared, Gauge& its_open)
     : dispatcher(loop, DispatcherOptions(options), std::move(shared)),
       connections(loop, {.accept = [this] { return dispatcher.Accept(); }, .max_held_bytes = options.max_held_bytes}),
-      open(its_open) {}
+      open(its_open) {
+  dispatcher.CountAbandonedCallsIn(connections.held());
+}
 
 GrpcServer::GrpcServer(GrpcServerOptions options, Metrics& metrics, std::unique_ptr<Listener> listener)
     : options_(std::move(options)), metrics_(metrics), listener_(std::move(listener)), parts_(MakeParts()) {

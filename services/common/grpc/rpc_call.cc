@@ -326,6 +326,10 @@ void ServerCall::CloseLocally(bool complete) {
   if (closed_) return;
   const std::shared_ptr<LocalCaller> caller = std::move(local_->caller);
   local_->requests.clear();
+  if (!finishing_ && dispatcher_.abandoned_ != nullptr) {  // Until now, the caller's own call has counted the request.
+    held().Join(*dispatcher_.abandoned_);
+    CountRequest();
+  }
   OnClosed(complete);
 }
 

@@ -208,6 +208,9 @@ class RpcDispatcher {
   // Any other thread: until every call has been answered by whoever owes it and is gone, but no longer than `patience`.
   void WaitUntilEmpty(absl::Duration patience);
 
+  // Before the server starts: a local call counts there if its handler keeps it after its caller has gone. Borrows `held`.
+  void CountAbandonedCallsIn(HeldBytes& held) { abandoned_ = &held; }
+
   EventLoop& loop() { return loop_; }
   const Options& options() const { return options_; }
 
@@ -248,6 +251,7 @@ class RpcDispatcher {
   absl::flat_hash_map<std::string, absl::flat_hash_map<std::string, Served>> addressed_;  // by addressee and path
   absl::flat_hash_map<const void*, int> open_calls_;  // of services for everybody, by connection
   const std::shared_ptr<Shared> shared_;
+  HeldBytes* abandoned_ = nullptr;
 
   absl::Mutex mutex_;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;  // open, or owed an answer

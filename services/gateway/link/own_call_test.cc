@@ -56,7 +56,9 @@ class OwnCallTest : public testing::Test, private common::RpcService {
  protected:
   OwnCallTest() : RpcService("test.Broker") {
     AddBidi("Mirror", &OwnCallTest::BeginMirror);
+    AddRaw("Keep", [this](common::ServerCall& call, std::string_view /*request*/) { kept_ = &call; });
     dispatcher_.Add(*this);
+    dispatcher_.CountAbandonedCallsIn(held_);
     loop_.Start();
   }
   ~OwnCallTest() override {
@@ -82,6 +84,8 @@ class OwnCallTest : public testing::Test, private common::RpcService {
   const common::SharedBytes hello_{"hello"}, end_{"end"};
   Seen seen_;
   int wakes_ = 0;
+  common::ServerCall* kept_ = nullptr;
+  common::HeldBytes held_;
   common::EventLoop loop_{"server"};
   common::RpcDispatcher dispatcher_{loop_, {}};
   const LinkEnv env_{.loop = loop_, .own_broker = "peer:1", .dispatcher = &dispatcher_};
@@ -142,6 +146,20 @@ TEST_F(OwnCallTest, TheBrokersErrorComesWithItsCode) {
 
   EXPECT_EQ(call_->end(), absl::NotFoundError("no such topic"));
   EXPECT_EQ(call_->v2_code(), 40402);
+}
+
+TEST_F(OwnCallTest, ARequestThatTheBrokerKeepsCountsAsMemoryOnceItsClientHasGone) {
+  Run([this] {
+    call_ = ShardCall::Start(calls_, {.service = "test.Broker", .method = "Keep"}, [](ShardCall&) {});
+    call_->Write({.head = std::string(100'000, 'x'), .body = {}});
+  });
+  EXPECT_EQ(held_.bytes(), 0u);
+
+  Run([this] { call_->Leave(); });
+  EXPECT_GT(held_.bytes(), 100'000u);
+
+  Run([this] { kept_->Finish(grpc::Status::OK); });
+  EXPECT_EQ(held_.bytes(), 0u);
 }
 
 TEST_F(OwnCallTest, TheDeadlineCancelsTheCallAtTheBroker) {

@@ -16,6 +16,7 @@ absl::Status EndOfLeg(const absl::Status& status, int v2_code, std::string_view 
   if (status.ok()) return status;
   const absl::Status made = ErrorWithV2Code(v2_code, status.code(), status.message());
   if (HasV2Code(made)) return WithFields(made, FieldsOf(status));
+  if (absl::IsAborted(status)) return errors::HaNotAvailable(status.message());
   if (!absl::IsUnimplemented(status)) return WithFields(ErrorOf(status, leader), FieldsOf(status));
   return absl::UnimplementedError(absl::StrCat(leader, " is too old for streams; upgrade it"));
 }

@@ -34,6 +34,10 @@ class Leg {
   std::optional<common::SharedBytes> Next() { return call_->Next(); }
   // Known once Next() has given all responses.
   std::optional<absl::Status> end() const;
+  // An operator has ended it.
+  bool is_disconnected() const {
+    return end().has_value() && call_->v2_code() == 0 && absl::IsAborted(call_->end().value_or(absl::OkStatus()));
+  }
   const std::string& shard() const { return leader_.shard; }
   uint64_t term() const { return leader_.term; }
 

@@ -98,7 +98,10 @@ class PassedPublish final : public GatewaySession {
       Discharge(passed_.front().bytes);
       Answer(std::string(response->view()));
     }
-    // The client need not hear of a leg that has ended with nothing under way.
+    for (const auto& [shard, leg] : legs_) {
+      if (leg.is_disconnected()) Refuse(*leg.end());
+    }
+    // Otherwise, the client need not hear of a leg that has ended with nothing under way.
     if (passed_.empty()) std::erase_if(legs_, [](const auto& entry) { return entry.second.end().has_value(); });
     if (waiting_.has_value() && topic_.has_value()) {
       const uint64_t sequence = waiting_->head.sequence;

@@ -25,7 +25,7 @@ class CatchUpPace {
 
  private:
   // Reads and appends come in bursts, so some time that was not used may be used later.
-  static constexpr absl::Duration kMostSaved = absl::Milliseconds(100);
+  static constexpr absl::Duration kMostSaved = absl::Seconds(1);
 
   const double bytes_per_second_;
   uint64_t appended_ = 0;
