@@ -115,7 +115,8 @@ absl::Status ShardImpl::OpenLog() {
 }
 
 void ShardImpl::IntroduceIfChanged() {
-  const std::tuple now(context_.state.log_identity(), log_->history(), context_.state.sighting().history);
+  const index::Sighting& seen = context_.state.sighting();
+  const std::tuple now(context_.state.log_identity(), log_->history(), seen.history, seen.noted_in);
   if (std::exchange(introduced_, now) != now) context_.env.progress.Introduce(context_.Self(), log_->Replicas().term);
 }
 

@@ -6,8 +6,8 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <tuple>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -356,7 +356,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   bool following_begin_ = false;
   bool removes_rows_ = false;  // of deleted topics
   bool forgetting_ = false;  // the index is being emptied: nobody may write to it
-  std::tuple<uint64_t, History, History> introduced_;  // the identity and the history of the log, and that of the offset service
+  std::tuple<uint64_t, History, History, Term> introduced_;  // what the offset service judges this log by
   int64_t applied_ms_ = 0;   // the leader's wall clock in the newest entry that this process applied
   ShardState::TrimPlace trim_place_;
   std::shared_ptr<std::optional<ShardState>> loaded_copy_;  // of the leader's index: the thread that writes it loads it, too

@@ -104,7 +104,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   // instead of the first events of a watch that begins while it does not lead.
   void WatchOnlyAtLeader(std::function<void()> end_watches);
 
-  // For whoever brings the calls of a shard in another process, before each one that does not name the shard itself (ProgressStore::Introduce()).
+  // Comes before each call of a shard in another process, unless that call names the shard itself. See ProgressStore::Introduce().
   // Errors: Unavailable.
   void CheckCaller(index::ShardLog shard, Term term, index::DoneStatus done);
 

@@ -216,7 +216,7 @@ OffsetHandler::OffsetHandler(OffsetCore& core) : RpcService("fulmar.offset.v1.Of
   AddChecked<&OffsetHandler::ListDeleted>("ListDeleted");
   AddChecked<&OffsetHandler::Undelete>("Undelete");
   AddChecked<&OffsetHandler::Purge>("Purge");
-  AddChecked<&OffsetHandler::AcceptLoss>("AcceptLoss");
+  AddUnary("AcceptLoss", &OffsetHandler::AcceptLoss);  // This ends a refusal, also if the operator asks the refused broker.
   AddChecked<&OffsetHandler::PutSubscription>("PutSubscription");
   AddChecked<&OffsetHandler::ListSubscriptions>("ListSubscriptions");
   AddChecked<&OffsetHandler::RaiseFormat>("RaiseFormat");

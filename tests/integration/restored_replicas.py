@@ -2,6 +2,7 @@
 
 import shutil
 import signal
+import subprocess
 import time
 
 from cluster_status import CONFLICT, DEGRADED
@@ -119,7 +120,7 @@ for each, name in (("broker", "shard-0"), ("offset", "offset")):
 
         way_out = f"shard accept-loss {log}"
         until(lambda: way_out in cluster.registry.run_ctl("cluster", "status").stdout, FILL_SECONDS, "the way out")
-        cluster.ctl("shard", "accept-loss", log)
+        cluster.brokers[0].ctl("shard", "accept-loss", log)
         await_well(cluster)
         same(set(cluster.receive("g", len(sent))), sent, "messages")
 
@@ -199,6 +200,31 @@ def _(context):
     until(lambda: "meanwhile" in cluster.registry.run_ctl("topic", "list").stdout, FILL_SECONDS, "it is given back")
     await_well(cluster)
     same(set(cluster.receive("g", len(sent))), sent, "messages")
+
+
+@case("restored replicas: receive --follow waits for a shard that cannot claim its progress")
+def _(context):
+    cluster = Cluster(context, offsets=1, brokers=1)
+    cluster.ctl("topic", "create", "t", "--queues", 1)
+    output, said = context.dir / "received", context.dir / "said"
+    words = ["--endpoint", cluster.registry.endpoint, "receive", "t", "--group", "g", "--follow", "--ack"]
+    with open(output, "w") as out, open(said, "w") as errors:
+        consumer = subprocess.Popen([context.bin / "fulmarctl", *words], stdout=out, stderr=errors)
+    try:
+        cluster.ctl("send", "t", "before")
+        until(lambda: "before" in output.read_text(), FILL_SECONDS, "the first message")
+        cluster.offsets[0].stop(signal.SIGKILL)
+        cluster.brokers[0].stop(signal.SIGKILL)
+        cluster.brokers[0].launch()
+        until(lambda: "waiting" in said.read_text() or consumer.poll(), FILL_SECONDS, "a receive fails")
+        cluster.offsets[0].start()
+        await_well(cluster)
+        cluster.ctl("send", "t", "after")
+        until(lambda: "after" in output.read_text() or consumer.poll(), FILL_SECONDS, "the second message")
+        check(consumer.poll() is None, said.read_text())
+    finally:
+        consumer.kill()
+        consumer.wait()
 
 
 @case("restored replicas: one gives way to an intact majority that starts just after it")

@@ -236,9 +236,9 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
   const absl::Duration each = std::max(wait / static_cast<int64_t>(brokers->size()), absl::Milliseconds(1));
   int received = 0;
   bool is_waiting = false;
-  // With --follow, a full quota or a server that is away is a reason to wait. What was not acknowledged comes again.
+  // With --follow, a full quota or a server that is away or fails is a reason to wait. What was not acknowledged comes again.
   const auto unless_passing = [&](const absl::Status& status) {
-    if (!arguments.follow || !(MayPass(status) || absl::IsResourceExhausted(status))) return status;
+    if (!arguments.follow || !(MayPass(status) || absl::IsResourceExhausted(status) || absl::IsInternal(status))) return status;
     if (!std::exchange(is_waiting, true)) std::cerr << "waiting: " << status.message() << "\n";
     absl::SleepFor(absl::Seconds(1));
     return absl::OkStatus();
