@@ -22,7 +22,7 @@ void ShardImpl::TransferLeader(uint64_t id, DoneStatus done) {
 }
 
 void ShardImpl::WriteAllAndHandOver(uint64_t handover) {
-  if (!handover_.has_value() || handover_->id != handover || handover_->pauses) return;
+  if (!handover_.has_value() || handover_->id != handover || context_.pauses_for_handover) return;
   if (removals_.AnyUnderWay()) {
     context_.After(absl::Milliseconds(5), [this, handover] { WriteAllAndHandOver(handover); });
     return;
@@ -32,7 +32,7 @@ void ShardImpl::WriteAllAndHandOver(uint64_t handover) {
 }
 
 void ShardImpl::PauseAndHandOver(uint64_t handover) {
-  if (!handover_.has_value() || handover_->id != handover || std::exchange(handover_->pauses, true)) return;
+  if (!handover_.has_value() || handover_->id != handover || std::exchange(context_.pauses_for_handover, true)) return;
   // The next leader learns from the offset service what is out at clients.
   NoteReceived();
   progress_.WhenKept([this, handover](const absl::Status& kept) {
@@ -50,6 +50,7 @@ void ShardImpl::EndHandover(const absl::Status& result) {
   if (!handover_.has_value()) return;
   DoneStatus done = std::move(handover_->done);
   handover_.reset();
+  context_.pauses_for_handover = false;
   removals_.SetHandingOver(false);
   std::move(done)(result);
   if (phase_ == Phase::kServing && context_.MayServe()) OnLease();

@@ -279,7 +279,7 @@ void ShardImpl::OnSpace(bool exhausted) {
 }
 
 void ShardImpl::OnLease() {
-  if ((phase_ != Phase::kClaiming && phase_ != Phase::kServing) || PausesForHandover()) return;
+  if ((phase_ != Phase::kClaiming && phase_ != Phase::kServing) || context_.pauses_for_handover) return;
   RunWaiting();
   if (ServesGroups()) delivery_.WakeAll();
 }

@@ -236,7 +236,6 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void LoadAnew(ShardState* loaded = nullptr);
   void WriteAllAndHandOver(uint64_t handover);
   void PauseAndHandOver(uint64_t handover);
-  bool PausesForHandover() const { return handover_.has_value() && handover_->pauses; }
   void EndHandover(const absl::Status& result);
   void SweepClients();
   void IntroduceIfChanged();
@@ -349,7 +348,6 @@ class ShardImpl final : public Shard, private log::StateMachine {
     uint64_t id;
     uint64_t to;
     DoneStatus done;
-    bool pauses = false;  // nothing is served any more
   };
   std::optional<Handover> handover_;  // to another replica
   uint64_t last_handover_ = 0;

@@ -20,7 +20,7 @@ bool ShardImpl::Ready(Need need) const {
   if (need != Need::kLead && (lacks_names_ || !history_.MayStore())) return false;
   if (need != Need::kServe)
     return (phase_ == Phase::kServing || phase_ == Phase::kClaiming) && (need != Need::kKnow || context_.MayServe());
-  return phase_ == Phase::kServing && !PausesForHandover() && context_.MayServe();
+  return phase_ == Phase::kServing && context_.MayDeliver();
 }
 
 absl::Status ShardImpl::WhyNot() const {

@@ -94,8 +94,11 @@ struct ShardContext : private Lifetime {
   // Whether a handle was made since the progress was claimed.
   bool IsOwn(const ReceiptHandle& handle) const { return handle.term == term && !serials.IsBefore(handle.serial, claim_mark); }
 
-  // Asked right before messages are handed out or state is told: another replica may lead by now, when this process was frozen or cut off.
+  // Asked right before state is told: another replica may lead by now, when this process was frozen or cut off.
   bool MayServe() const { return log->HoldsLease(); }
+  // Asked right before messages are handed out. The next leader would not know of those that go out during the pause.
+  bool MayDeliver() const { return !pauses_for_handover && MayServe(); }
+  bool pauses_for_handover = false;  // from the last write of the progress until the handover has ended
   // For a log that begins anew. Nobody holds on to anything in it: this replica does not lead.
   void ForgetState() {
     std::destroy_at(&state);

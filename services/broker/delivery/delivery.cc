@@ -319,7 +319,7 @@ void Delivery::RunWoken() {
 
 // Who waits longest comes first. Where members ask for different things, one that finds nothing does not keep the others waiting.
 void Delivery::Serve(Subscription& subscription) {
-  if (!context_.MayServe()) return;  // woken when it may again
+  if (!context_.MayDeliver()) return;  // woken when it may again
   if (subscription.channels() != nullptr) return ServeChannels(subscription);
   int32_t budget = context_.options.scan_budget;
   absl::InlinedVector<uint64_t, 4> satisfied;  // takers for which there is nothing more
@@ -593,7 +593,8 @@ std::vector<Delivered> Delivery::DeliverTaken(WaitingReceive& receive, const Sub
   GroupQueue::Delivery delivery{
       .now_ms = now_ms, .until_ms = until_ms, .client = receive.client, .serial = 0, .auto_renew = command.auto_renew, .batch = receive.batch};
   delivery.excused = command.reports_failures;
-  const bool stopped = subscription.group->definition.suspended || !context_.MayServe();  // since the bodies were asked for
+  // Either may have begun since the bodies were asked for.
+  const bool stopped = subscription.group->definition.suspended || !context_.MayDeliver();
   OrderKept order(consumers_.Find(receive.taken_from)->ordered(), command.auto_renew);
   QueueChanges::Batch changed(changes_);
   Trace::Batch traced(context_.trace, TraceKind::kDelivered, command.group, command.client.client_id);

@@ -1143,6 +1143,26 @@ TEST_F(FollowerStepsTest, ALeaderThatHandsOverHasWrittenWhatItsGroupsLostToAFull
   EXPECT_EQ(in_balance(index::Outcome::kDropped), int64_t{200 * kGroups});
 }
 
+TEST_F(FollowerStepsTest, AWaitingReceiveGetsNothingThatTheNextLeaderWouldNotKnowOf) {
+  ASSERT_TRUE(world.Send("once", {"first"}).ok());
+  world.progress.write_takes = absl::Milliseconds(500);
+  const ReceiveCommand waits{.invisible_duration = absl::Minutes(10), .wait = absl::Seconds(20)};
+  ASSERT_EQ(world.Receive("once", "g", waits).value().size(), 1u);
+  const auto deliveries = std::make_shared<size_t>(0);
+  world.shard->Receive(world.MakeReceive("once", "g", waits), [deliveries](absl::StatusOr<std::vector<Delivered>> got) {
+    *deliveries += got.ok() ? got->size() : 0;
+  });
+  Shard* const old_leader = world.shard.get();
+
+  ChangeLeader();
+  world.scheduler.RunFor(absl::Milliseconds(400));  // The last write of the progress is under way.
+  old_leader->Send(ShardWorld::MakeSend("once", {"second"}, ""), [](const auto& sent) { EXPECT_TRUE(sent.ok()); });
+  world.scheduler.RunFor(absl::Seconds(20));
+
+  EXPECT_EQ(*deliveries, 0u);
+  EXPECT_EQ(world.Drain("once", "g"), std::vector<std::string>{"second"});
+}
+
 TEST_F(FollowerStepsTest, ANewLeaderDoesNotCountTheMessagesBehindBlockedMessageGroups) {
   Store("ordered", kStored);
   const ReceiveCommand heads{.max_messages = 32, .auto_renew = true};
