@@ -1,5 +1,5 @@
-"""Seven processes that answer as one server: three brokers, three offset services, a registry that all goes through. One of them at a time is
-killed or frozen, mostly the leader of the shard, and comes back while the others go on."""
+"""Several processes that answer as one server. One of them at a time is killed or frozen, mostly the leader of the shard, and comes back while the
+others go on."""
 import json
 import subprocess
 import time
@@ -16,7 +16,8 @@ SILENCE_NS = 500_000_000
 
 
 class Cluster:
-    """As a Server; `events` are about the leader of the shard: what others go through is nobody's business."""
+    """Three brokers, three offset services, and a registry that all goes through. It is used as a Server is. `events` are about the leader of
+    the shard: what others go through is nobody's business."""
 
     def __init__(self, binaries, directory, config, environment, rng):
         self.rng = rng
@@ -67,19 +68,25 @@ class Cluster:
         shard = self._shard()
         return not shard["problem"] and all(one["active"] and one["lag"] < 100 for one in shard["replicas"])
 
-    def kill(self):
-        """Takes one away."""
-        leader = next(one["endpoint"] for one in self._shard()["replicas"] if one["role"] == "leader")
+    def leader(self):
+        return next(one["endpoint"] for one in self._shard()["replicas"] if one["role"] == "leader")
+
+    def draw_victim(self, leader):
         what = self.rng.choice(VICTIMS)
         candidates = {"leader": [one for one in self.replicas["broker"] if one.endpoint == leader],
                       "follower": [one for one in self.replicas["broker"] if one.endpoint != leader],
                       "offset": self.replicas["offset"], "registry": [self.registry]}[what]
-        self.victim, self.frozen = self.rng.choice(candidates), self.rng.random() < FREEZE_CHANCE
+        return self.rng.choice(candidates), self.rng.random() < FREEZE_CHANCE
+
+    def kill(self):
+        """Takes one away."""
+        leader = self.leader()
+        self.victim, self.frozen = self.draw_victim(leader)
         if self.frozen:
             self.victim.freeze()
         else:
             self.victim.kill()
-        if what == "leader":
+        if self.victim.endpoint == leader:
             now = time.monotonic_ns()
             self.events += [{"e": "kill", "t": now}, {"e": "start", "t": now + SILENCE_NS}]
 

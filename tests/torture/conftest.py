@@ -17,16 +17,18 @@ import ctest
 import library_load_test
 import order_test
 import series
+from cluster import Cluster
+from peers import Peers
 from report import Case, Record, Skip, command_line, logs_of_run, short
 
 HERE = pathlib.Path(__file__).resolve().parent
 STEPS = ["checker", "simulation", "rounds", "planted", "disk"]
 GATE_STEPS = ["checker", "rounds", "planted"]  # its unit tests have the simulation, and its integration tests a full disk
-GATE_ROUNDS, SHORT_ROUNDS, LONG_ROUNDS = 8, 20, 280
+GATE_ROUNDS, SHORT_ROUNDS, LONG_ROUNDS = 10, 20, 280
 GATE_WORKERS = 2  # its short series mostly wait for the last deliveries
 ROUNDS_OF_A_LONG_SERIES = 10
 # (power loss, progress.flush_interval in ms, cluster), in turn
-KINDS = [(True, 100, False), (True, 0, False), (False, 100, False), (True, 100, True)]
+KINDS = [(True, 100, None), (True, 0, None), (False, 100, None), (True, 100, Cluster), (True, 100, Peers)]
 PLANTED_ATTEMPTS, PLANTED_ROUNDS, PLANTED_LATE_MS = 3, 4, 120
 REAL_KINDS_OF_LOSS = {"lost", "offset reused", "reordered"}
 
@@ -92,7 +94,7 @@ def plans(options):
     left, number = options.rounds, 0
     while left > 0:
         power_loss, flush, cluster = KINDS[number % len(KINDS)]
-        name = f"{number + 1}: {'cluster, ' if cluster else ''}{'power loss' if power_loss else 'kill -9'}, progress.flush_interval {flush} ms"
+        name = f"{number + 1}: {cluster.__name__.lower() + ', ' if cluster else ''}{'power loss' if power_loss else 'kill -9'}, progress.flush_interval {flush} ms"
         yield series.Plan(name, min(each, left), options.seed + number, power_loss, flush, early_kills=not cluster, cluster=cluster,
                           library=options.rounds > GATE_ROUNDS or not power_loss)
         left -= each

@@ -8,7 +8,6 @@ import time
 
 import checker
 import order
-from cluster import Cluster
 from launcher import ServerError
 from library_load import LibraryLoad
 from server import Server
@@ -30,7 +29,7 @@ class Plan:
     flush_interval_ms: int = 100   # progress.flush_interval
     late_sync_ms: int = 0          # the planted bug
     early_kills: bool = True
-    cluster: bool = False          # of replicas, of which one goes at a time
+    cluster: type | None = None    # Cluster or Peers: replicas, of which one goes at a time
     library: bool = False          # the C++ client library takes part
 
 
@@ -82,7 +81,7 @@ def judge(plan, server, history):
     setting = checker.Setting(
         sync_topics=frozenset({SYNC_TOPIC}), async_topics=frozenset({ASYNC_TOPIC}), strict_groups=frozenset({STRICT_GROUP}),
         groups=frozenset({STRICT_GROUP, LOOSE_GROUP}), power_loss=plan.power_loss, window_ms=plan.flush_interval_ms,
-        gateway=plan.cluster)
+        gateway=plan.cluster is not None)
     with open(history, encoding="utf-8") as lines:
         events = [json.loads(line) for line in lines]
     in_order = {e["n"] for e in events if e["e"] == "recv" and e["topic"] == FIFO_TOPIC}
@@ -101,7 +100,7 @@ def run(plan, binaries, directory):
     started = time.monotonic()
     outcome = Outcome(plan)
     whatever = (binaries, directory, config(plan, rng), environment(plan, binaries))
-    server = Cluster(*whatever, rng) if plan.cluster else Server(*whatever)
+    server = plan.cluster(*whatever, rng) if plan.cluster else Server(*whatever)
     history = directory / "history.jsonl"
     workload = library = None
     try:
