@@ -63,6 +63,7 @@ class Check:
         self.widest_undone_ms = 0.0
         self.starts = sorted(e["t"] for e in server_events if e["e"] == "start")
         self.kills = sorted(e["t"] for e in server_events if e["e"] == "kill")
+        self.kills_end = sorted(e.get("until", e["t"]) for e in server_events if e["e"] == "kill")  # a transfer takes a while
         self.sends = [e for e in events if e["e"] == "send"]
         self.deliveries = self._deliveries(events)
         self.by_id = collections.defaultdict(list)
@@ -99,7 +100,7 @@ class Check:
         return self.kills[life - 1] if 0 < life <= len(self.kills) else None
 
     def kills_between(self, begin, end):
-        return bisect.bisect_right(self.kills, end) - bisect.bisect_left(self.kills, begin)
+        return bisect.bisect_right(self.kills, end) - bisect.bisect_left(self.kills_end, begin)
 
     def fail(self, kind, sentence):
         self.violations[kind].append(sentence)

@@ -30,9 +30,10 @@ class Peers(Cluster):
     def wait_serving(self) -> float:
         seconds = super().wait_serving()
         if self.rng.random() < LEADS_CHANCE and self.leader() != self.endpoint:
-            self.events.append({"e": "kill", "t": time.monotonic_ns()})
+            began = time.monotonic_ns()
             self.control("shard", "transfer", "shard-0", 1)
-            self.events.append({"e": "start", "t": time.monotonic_ns()})
+            ended = time.monotonic_ns()
+            self.events += [{"e": "kill", "t": began, "until": ended}, {"e": "start", "t": ended}]
             super().wait_serving()
         return seconds
 
