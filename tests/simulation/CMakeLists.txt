@@ -12,3 +12,7 @@ fulmar_test(accounts_model_test OPTIMISED
 fulmar_test(losses_model_test OPTIMISED
   SRCS losses_model_test.cc lost_drains_test.cc restored_service_test.cc skipped_retries_test.cc volume.cc
   DEPS fulmar_broker fulmar_offset fulmar_sim)
+# The service goes back to its own folder, with higher sequences; a restored service has the name of a group for another.
+foreach(seed IN ITEMS 22551962 22552648)
+  fulmar_seed_test(losses_model_test LossesModelTest.NoHistoryForks ${seed} FULMAR_RUNS=1)
+endforeach()

@@ -6,6 +6,7 @@
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/dismissals.h"
 #include "services/broker/groups/fallbacks.h"
+#include "services/broker/groups/group_start.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/history.h"
 #include "services/common/base/status.h"
@@ -25,9 +26,16 @@ constexpr uint64_t kSequencesAhead = uint64_t{1} << 32;
 
 ShardState::ProgressId MarkId() { return {index::kUncheckedGroup, {0, 0}, "", 0}; }
 
-bool LogHasNewerCopy(const ShardState& state, const index::QueueProgress& copy) {
-  const auto logged = state.logged_progress().find({copy.group, {copy.topic_id, copy.queue}, copy.instance, 0});
-  return logged != state.logged_progress().end() && logged->second.sequence > copy.sequence;
+// A restored service may give a name to another group than this log does. The log's copies of that name are not its.
+bool IsOfNamesake(ShardContext& context, const index::QueueProgress& copy) {
+  const Group* const group = context.state.FindStoredGroup(copy.group);
+  return group != nullptr && !IsProgressOf(context, *group, copy);
+}
+
+bool LogHasNewerCopy(ShardContext& context, const index::QueueProgress& copy) {
+  const auto& rows = context.state.logged_progress();
+  const auto logged = rows.find({copy.group, {copy.topic_id, copy.queue}, copy.instance, 0});
+  return logged != rows.end() && logged->second.sequence > copy.sequence && !IsOfNamesake(context, copy);
 }
 
 // The offsets from `end` on will be those of other messages.
@@ -211,7 +219,7 @@ absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(Pass& pass, Pro
                                                                  std::optional<LogPosition> limit, LogPosition reach) {
   Progress corrections;
   for (const index::QueueProgress& copy : index::MergeChanges(std::move(claimed))) {
-    if (LogHasNewerCopy(context_.state, copy)) continue;
+    if (LogHasNewerCopy(context_, copy)) continue;
     FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(pass, {copy.topic_id, copy.queue}, limit));
     index::QueueProgress cut = copy;
     ForgetFrom(end, cut);
@@ -267,7 +275,8 @@ void HistoryCheck::WriteBack(std::unique_ptr<Pass> pass) {
     if (context_.term != term) return;
     if (!written.ok()) return std::move(pass->done)(written);
     // In case that the offset service is restored next. Nothing waits for this copy.
-    Append(piece, log::AppendClass::kUser, [](const absl::Status&) {});
+    std::erase_if(piece, [this](const index::QueueProgress& copy) { return IsOfNamesake(context_, copy); });
+    if (!piece.empty()) Append(piece, log::AppendClass::kUser, [](const absl::Status&) {});
     WriteBack(std::move(pass));
   };
   context_.env.progress.Write(context_.Self(), context_.term, std::move(piece),
