@@ -432,9 +432,13 @@ std::set<std::string> Directory::FirstOffsetEndpoints() const {
   std::set<std::string> endpoints = SetOf(options_.offset_endpoints);
   const auto own = options_.replicas.find(options_.self.replica());
   if (own == options_.replicas.end() || !endpoints.contains(own->second)) return endpoints;
+  // The other replicas of the offset log in this process may learn their cluster a round earlier.
+  const auto has_own_log = [beside = OwnOffsetCard()](const v1::Card& card) {
+    return beside != nullptr && beside->history() != 0 && beside->history() == card.history();
+  };
   std::erase_if(endpoints, [&](const std::string& address) {
     const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
-    return address != own->second && (card == nullptr || card->cluster() != 0);
+    return address != own->second && (card == nullptr || (card->cluster() != 0 && !has_own_log(*card)));
   });
   return endpoints;
 }

@@ -103,6 +103,25 @@ TEST_F(DirectoryTest, OneAddressIsEnoughToFindTheWholeOffsetService) {
   for (const auto& [address, one] : running_) EXPECT_EQ(one.cluster(), broker.cluster()) << address;
 }
 
+TEST_F(DirectoryTest, APeerKeepsCallingALeaderThatLearnsTheClusterFirst) {
+  Directory::Options options{.self = {}, .replicas = founders_, .offset_endpoints = {"o:1", "o:2", "o:3"}};
+  options.self.set_log("shard-0");
+  options.self.set_replica(2);
+  Directory& broker = Start("b:2", v1::ROLE_BROKER, options, "");
+  Elect(1, {1, 2, 3}, {.id = 7});
+  Answers answers;
+  for (const auto& [id, address] : founders_) answers[address].card = At(address).card();
+  answers["o:1"].card->set_cluster(5);
+  answers["o:3"].card->set_cluster(6);
+  answers["o:3"].card->set_history(8);
+  answers["o:2"].card = broker.card();
+  *answers["o:2"].card->add_beside() = At("o:2").card();
+
+  broker.Take(answers, 1);
+
+  EXPECT_THAT(broker.OffsetEndpoints(), ElementsAre("o:1", "o:2"));
+}
+
 TEST_F(DirectoryTest, LeaderThatDiesWhileItProposesAnIdentityComesBackAsAMember) {
   RoundOf(At("o:1"));
   const std::string stored = At("o:1").Text();
