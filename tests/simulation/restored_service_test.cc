@@ -1,5 +1,6 @@
 // Goal: a shard whose offset service was restored, or has gone on without it, neither repeats nor skips messages.
 // Method: the shortest forms of what the model of losses has found.
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <string>
@@ -23,7 +24,8 @@ class RestoredServiceTest : public testing::Test {
   RestoredServiceTest& operator=(const RestoredServiceTest&) = delete;
 
  protected:
-  RestoredServiceTest() {
+  explicit RestoredServiceTest(uint32_t format_version = kNewestFormatVersion)
+      : cluster_(sim::TestSeed(), {}, format_version) {
     link_.Connect(&cluster_.offsets());
     cluster_.AddShard(&link_, &link_);
     FULMAR_CHECK(cluster_.service().Ensure({.name = "t", .queues = 1}).ok());
@@ -34,14 +36,16 @@ class RestoredServiceTest : public testing::Test {
   void Pass() { cluster_.Pass(absl::Seconds(40)); }
   Volume BackUp() { return TakeSnapshot(cluster_.service().files(), cluster_.service().options().log.dir); }
   // The shard does not reach it yet.
-  void Restore(const Volume& backup) {
+  void Restore(const Volume& backup) { StartOn(backup, /*begins_history=*/true); }
+  void StartOn(const Volume& folder, bool begins_history) {
     offset::OffsetNode& service = cluster_.service();
     link_.Connect(nullptr);
     service.Kill();
     service.files().KillProcess();
     service.ForgetIndex();
-    ReturnTo(backup, service.files(), service.options().log.dir);
-    FULMAR_CHECK(log::GoOnAlone(service.files(), service.options().log.dir, {.id = cluster_.random().Next()}).ok());
+    ReturnTo(folder, service.files(), service.options().log.dir);
+    if (begins_history)
+      FULMAR_CHECK(log::GoOnAlone(service.files(), service.options().log.dir, {.id = cluster_.random().Next()}).ok());
     FULMAR_CHECK(service.Start().ok());
   }
   void Send() {
@@ -68,7 +72,7 @@ class RestoredServiceTest : public testing::Test {
 
   const broker::ClientRef client_{.client_id = "client"};
   common::LogCapture log_;
-  GrowingCluster cluster_{sim::TestSeed(), {}};
+  GrowingCluster cluster_;
   sim::SimExecutor timers_{cluster_.service().scheduler(), "link"};
   SwitchedLink link_{timers_, "shard-0"};
 };
@@ -131,6 +135,36 @@ TEST_F(RestoredServiceTest, WhatWasAcknowledgedJustBeforeAStopAndADeletionDoesNo
 
   Send();
   EXPECT_EQ(Consume(), 1U);
+}
+
+// Until the upgrade is final, logs store no history, and nothing refuses the folder that a restore has replaced.
+class UnfinalisedServiceTest : public RestoredServiceTest {
+ protected:
+  UnfinalisedServiceTest() : RestoredServiceTest(kFormatWithUndelete) {}
+};
+
+// That folder knows the shard's term and has the longer log, so only its terms say that it is another one.
+TEST_F(UnfinalisedServiceTest, AShardClaimsAgainWhenTheServiceReturnsToItsOwnFolder) {
+  const Volume backup = BackUp();
+  for (int i = 0; i < 50; ++i) {
+    Send();
+    ASSERT_EQ(Consume(absl::Milliseconds(300)), 1U);
+  }
+  const Volume own = BackUp();
+  Restore(backup);
+  link_.Connect(&cluster_.offsets());
+  Pass();
+  const size_t logged = log_.Text().size();
+
+  StartOn(own, /*begins_history=*/false);
+  link_.Connect(&cluster_.offsets());
+  Pass();
+
+  EXPECT_THAT(log_.Text().substr(logged), testing::HasSubstr("the shard claims again"));
+  Send();
+  ASSERT_EQ(Consume(), 1U);
+  cluster_.KillAndStart(0, absl::Seconds(1));
+  EXPECT_EQ(Consume(), 0U);
 }
 
 }  // namespace

@@ -122,7 +122,7 @@ void ClaimKeeper::OnRenewed(const absl::StatusOr<index::StoreMark>& mark) {
   if (unanswered_ == kUnansweredUntilLost) reactions_.lost();
   if (!mark.ok()) return;
   // Another log may have higher sequences than those that were claimed, and would pass over what this leader writes.
-  if (seen_.history.id != 0 && mark->history.id != 0 && seen_.history.id != mark->history.id)
+  if (seen_.term != Term() && KinshipOf({mark->history, mark->term}, {seen_.history, seen_.term}) != Kinship::kSame)
     return reactions_.refused(absl::AbortedError("the offset service has another log now, and the shard claims again"));
   const int64_t now_ms = context_.NowMs();
   if (now_ms > std::exchange(answered_ms_, now_ms) + kOverdueMs) catches_up_until_ms_ = now_ms + kCatchingUpMs;
