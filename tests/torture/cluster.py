@@ -15,22 +15,13 @@ AWAY_SECONDS = (0.0, 4.0)  # with and without time for another one to lead
 SILENCE_NS = 500_000_000
 
 
-class Cluster:
-    """Three brokers, three offset services, and a registry that all goes through. It is used as a Server is. `events` are about the leader of
-    the shard: what others go through is nobody's business."""
+class Replicated:
+    """It is used as a Server is. `events` are about the leader of the shard: what others go through is nobody's business."""
 
-    def __init__(self, binaries, directory, config, environment, rng):
-        self.rng = rng
-        ports = {role: [free_port() for _ in range(REPLICAS)] for role in ("offset", "broker")}
-        addresses = {role: [f"127.0.0.1:{port}" for port in some] for role, some in ports.items()}
-        replicas = {role: [f"{number}@{address}" for number, address in enumerate(some, 1)] for role, some in addresses.items()}
-        self.registry = Server(binaries, directory, {"registry": {"route_mode": "gateway", "offset_endpoints": addresses["offset"]}}, role="registry", name="registry")
-        more = {"offset": {"replicas": replicas["offset"]},
-                "broker": {"replicas": replicas["broker"], "offset_endpoints": addresses["offset"], "registries": [self.registry.endpoint]}}
-        self.replicas = {role: [Server(binaries, directory, {role: config[role] | more[role]}, environment, role, f"{role}-{number}", port)
-                                for number, port in enumerate(some, 1)] for role, some in ports.items()}
-        self.servers = [*self.replicas["offset"], self.registry, *self.replicas["broker"]]
-        self.endpoint, self.log, self.control = self.registry.endpoint, directory, self.registry.control
+    def __init__(self, servers, entrance, directory, rng):
+        """Clients and commands go to `entrance`, which is one of the `servers`."""
+        self.servers, self.rng = servers, rng
+        self.endpoint, self.log, self.control = entrance.endpoint, directory, entrance.control
         self.events = []
         self.victim, self.frozen = None, False
 
@@ -72,11 +63,8 @@ class Cluster:
         return next(one["endpoint"] for one in self._shard()["replicas"] if one["role"] == "leader")
 
     def draw_victim(self, leader):
-        what = self.rng.choice(VICTIMS)
-        candidates = {"leader": [one for one in self.replicas["broker"] if one.endpoint == leader],
-                      "follower": [one for one in self.replicas["broker"] if one.endpoint != leader],
-                      "offset": self.replicas["offset"], "registry": [self.registry]}[what]
-        return self.rng.choice(candidates), self.rng.random() < FREEZE_CHANCE
+        """Returns the server that goes next, and whether it is frozen instead of killed."""
+        raise NotImplementedError
 
     def kill(self):
         """Takes one away."""
@@ -96,3 +84,25 @@ class Cluster:
     def close(self):
         for server in self.servers:
             server.close()
+
+
+class Cluster(Replicated):
+    """Three brokers, three offset services, and a registry that all goes through."""
+
+    def __init__(self, binaries, directory, config, environment, rng):
+        ports = {role: [free_port() for _ in range(REPLICAS)] for role in ("offset", "broker")}
+        addresses = {role: [f"127.0.0.1:{port}" for port in some] for role, some in ports.items()}
+        replicas = {role: [f"{number}@{address}" for number, address in enumerate(some, 1)] for role, some in addresses.items()}
+        self.registry = Server(binaries, directory, {"registry": {"route_mode": "gateway", "offset_endpoints": addresses["offset"]}}, role="registry", name="registry")
+        more = {"offset": {"replicas": replicas["offset"]},
+                "broker": {"replicas": replicas["broker"], "offset_endpoints": addresses["offset"], "registries": [self.registry.endpoint]}}
+        self.replicas = {role: [Server(binaries, directory, {role: config[role] | more[role]}, environment, role, f"{role}-{number}", port)
+                                for number, port in enumerate(some, 1)] for role, some in ports.items()}
+        super().__init__([*self.replicas["offset"], self.registry, *self.replicas["broker"]], self.registry, directory, rng)
+
+    def draw_victim(self, leader):
+        what = self.rng.choice(VICTIMS)
+        candidates = {"leader": [one for one in self.replicas["broker"] if one.endpoint == leader],
+                      "follower": [one for one in self.replicas["broker"] if one.endpoint != leader],
+                      "offset": self.replicas["offset"], "registry": [self.registry]}[what]
+        return self.rng.choice(candidates), self.rng.random() < FREEZE_CHANCE

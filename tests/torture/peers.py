@@ -4,7 +4,7 @@ import random
 import time
 from pathlib import Path
 
-from cluster import FREEZE_CHANCE, REPLICAS, Cluster
+from cluster import FREEZE_CHANCE, REPLICAS, Replicated
 from launcher import free_port
 from server import Server
 
@@ -12,20 +12,17 @@ LEADS_CHANCE = 0.7  # that the peer of the clients is made the leader for a roun
 LEADER_CHANCE = 0.7  # that the victim is the leader
 
 
-class Peers(Cluster):
+class Peers(Replicated):
     def __init__(self, binaries: Path, directory: Path, config: dict, environment: dict, rng: random.Random) -> None:
-        self.rng = rng
         ports = [free_port() for _ in range(REPLICAS)]
         peers = ",".join(f"{number}@127.0.0.1:{port}" for number, port in enumerate(ports, 1))
-        self.servers = [
+        servers = [
             Server(binaries, directory, config, environment, name=f"peer-{number}", port=port)
             for number, port in enumerate(ports, 1)
         ]
-        for server in self.servers:
+        for server in servers:
             server.command += ["--peers", peers]
-        self.endpoint, self.log, self.control = self.servers[0].endpoint, directory, self.servers[0].control
-        self.events = []
-        self.victim, self.frozen = None, False
+        super().__init__(servers, servers[0], directory, rng)
 
     def wait_serving(self) -> float:
         seconds = super().wait_serving()
