@@ -1,6 +1,6 @@
 # A Fulmar cluster to develop against, with its metrics:
 #
-#   docker build -f docker/Dockerfile -t fulmar:0.3.0 .
+#   docker build -f docker/Dockerfile -t fulmar:0.4.0 .
 #   docker compose -f deploy/compose.yaml up -d                      # gRPC on 127.0.0.1:8081, Prometheus on http://127.0.0.1:9090
 #   docker compose -f deploy/compose.yaml --profile grafana up -d    # and dashboards on http://127.0.0.1:3000
 #
@@ -9,7 +9,7 @@
 #   docker compose -f deploy/compose.yaml kill broker-1
 
 x-fulmar: &fulmar
-  image: fulmar:${FULMAR_TAG:-0.3.0}
+  image: fulmar:${FULMAR_TAG:-0.4.0}
   environment:
     FULMAR_REGISTRY_ROUTE_MODE: gateway
     FULMAR_REGISTRY_OFFSET_ENDPOINTS: offset:8081

@@ -1,6 +1,6 @@
 # One image for all servers and tools, built from a clean clone with nothing but Debian 12's packages and what Cargo.lock and package-lock.json name:
 #
-#   docker build -f docker/Dockerfile -t fulmar:0.3.0 --build-arg VERSION=0.3.0 --build-arg REVISION="$(git rev-parse --short=12 HEAD)" .
+#   docker build -f docker/Dockerfile -t fulmar:0.4.0 --build-arg VERSION=0.4.0 --build-arg REVISION="$(git rev-parse --short=12 HEAD)" .
 #
 # The image contains the executables and the libraries that they load, and nothing else: no shell, no package manager. docker/README.md
 # says how to run it, how to get the debug symbols, and what else you can set.

@@ -2,8 +2,8 @@ apiVersion: v2
 name: fulmar
 description: A message broker for RocketMQ's gRPC and classic clients, with replicated storage
 type: application
-version: 0.3.0
-appVersion: 0.3.0
+version: 0.4.0
+appVersion: 0.4.0
 kubeVersion: ">=1.27.0-0"
 keywords: [messaging, queue, rocketmq, grpc]
 maintainers: [{name: The Fulmar maintainers}]

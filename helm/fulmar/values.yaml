@@ -274,7 +274,7 @@ registry:
 # replicas: 1, 3 or 5. Three replicas go on without one of them and lose nothing. For fewer than before, see "Fewer servers" in UPGRADING.md.
 broker: {}
 
-# The same for single shards: {shard-1: {image: {tag: 0.3.0}, nodeSelector: {disk: nvme}}}. With updateStrategy: {type: OnDelete}, a shard waits until you delete its pods.
+# The same for single shards: {shard-1: {image: {tag: 0.4.0}, nodeSelector: {disk: nvme}}}. With updateStrategy: {type: OnDelete}, a shard waits until you delete its pods.
 perShard: {}
 
 # replicas: as for the broker.
