@@ -28,8 +28,8 @@ def shares(name: str, what: str, part: Part, count: int) -> list[Slice]:
     ]
 
 
-def clients(*arguments: str) -> Part:
-    return INTEROP.but("--older=none", *arguments)
+def clients(*arguments: str, **changes: object) -> Part:
+    return INTEROP.but("--older=none", *arguments, **changes)
 
 
 def upgrades(*arguments: str) -> Part:
@@ -60,6 +60,7 @@ TODAY = INTEGRATION.but("--older=none")
 ONE_SERVER = ["--mode=standalone"]
 SEPARATE = ["--mode=split", "--mode=gateway", "--mode=year"]
 REPLICAS = ["--mode=replicas", "--mode=replicas-direct"]
+SLOW = clients("--slow", wants=[*INTEROP.wants, "s3"])
 RUST = INTEROP.but(
     "--long",
     "--lang=rust",
@@ -81,7 +82,7 @@ SLICES = [
     Slice("clients", "every client on one server", [clients(*ONE_SERVER)]),
     Slice("clients-split", "every client on separate services, and a year", [clients(*SEPARATE)]),
     Slice("clients-replicas", "every client while replicas fail", [clients(*REPLICAS)]),
-    Slice("clients-slow", "the slowest scenarios, and Rust's client", [clients("--slow"), RUST]),
+    Slice("clients-slow", "the slowest scenarios, and Rust's client", [SLOW, RUST]),
     Slice("console", "every page and action of the console", [CONSOLE]),
     Slice("explore", "every seeded test with fresh seeds", [parts.EXPLORE]),
     Slice("chart", "chart, alerts, dashboards and the C++ client's package", [deploy("chart", "issuers")]),
