@@ -3,6 +3,7 @@
 import contextlib
 import json
 import sys
+import time
 
 from browser import opened
 from classic_consumer import Member
@@ -141,8 +142,14 @@ def _(context):
     api.store([order(number) for number in range(4701, 4820)])
     fail_all(server, api, "shipping", "orders", 120)
     with opened(context, api.address, "dead-letters?name=shipping") as tab:
+        export = tab.main.get_by_role("button", name="Export all that match")
+        expect(export).to_be_visible()
+        # While the page waits for more keys, its list is still that of the old filter.
+        tab.page.clock.pause_at(time.time() + 30)
         tab.fill("SQL filter", "region = 'eu'")
+        expect(export).to_have_count(0)
         expect(tab.main.get_by_role("button", name="Dismiss", exact=True)).to_be_disabled()
+        tab.page.clock.resume()
         tab.click("Export all that match")
         exported = [json.loads(line) for line in tab.download("JSON Lines", "menuitem").splitlines()]
         same([one["message"]["userProperties"]["region"] for one in exported], ["eu"] * 60)

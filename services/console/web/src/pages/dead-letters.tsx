@@ -87,14 +87,15 @@ function Deleted({ name }: { name: string }) {
 const filters = { tag: t.tag, sql: t.sqlFilter, text: t.bodyContains };
 
 /** The filter in the address, once the user has stopped typing. */
-function useSearch(group: string): { search: Search; isFiltered: boolean } {
+function useSearch(group: string): { search: Search; isFiltered: boolean; isTyping: boolean } {
   const { params } = useRoute();
-  const [settled] = useDebouncedValue(JSON.stringify([params.tag, params.sql, params.text]), 300);
+  const typed = JSON.stringify([params.tag, params.sql, params.text]);
+  const [settled] = useDebouncedValue(typed, 300);
   const [tag, sql, text] = JSON.parse(settled) as (string | null)[];
   const expression = sql || tag;
   const filter = expression ? { type: sql ? FilterType.SQL : FilterType.TAG, expression } : undefined;
   const search = { bodyContains: new TextEncoder().encode(text ?? ""), find: { topic: `%DLQ%${group}`, filter } };
-  return { search, isFiltered: Boolean(expression || text) };
+  return { search, isFiltered: Boolean(expression || text), isTyping: typed !== settled };
 }
 
 function FilterInputs() {
@@ -123,7 +124,7 @@ async function allLetters(search: Search) {
 
 export function DeadLettersOfGroup({ name }: { name: string }) {
   const figures = useFigures(name);
-  const { search, isFiltered } = useSearch(name);
+  const { search, isFiltered, isTyping } = useSearch(name);
   const list = useMessages(search);
   // New dead letters and new states appear without polling the list itself.
   const counts = figures?.deadLetters ? `${figures.waitingDeadLetters}/${figures.deadLetters}` : undefined;
@@ -139,7 +140,7 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
   const selected = [...ticked.values()];
   const waiting = Number(figures?.waitingDeadLetters ?? 0);
   // With a filter, an action on all letters would surprise.
-  const mayAct = waiting > 0 && (selected.length > 0 || !isFiltered);
+  const mayAct = !isTyping && waiting > 0 && (selected.length > 0 || !isFiltered);
   const selectAll = useMutation({
     mutationFn: async () => (await allLetters(search)).filter((letter) => !isHandled(letter)),
     onSuccess: (letters) => {
@@ -178,6 +179,20 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
       <RetryForm group={name} selected={selected} onSent={() => ticked.clear()} />
     </Change>
   );
+  const listActions = (
+    <Group gap="xs">
+      {isFiltered && list.messages.length > 0 && (
+        <Button variant="default" size="xs" loading={selectAll.isPending} onClick={() => selectAll.mutate()}>
+          {t.selectMatching}
+        </Button>
+      )}
+      {selected.length > 0 ? (
+        <Export messages={selected} />
+      ) : (
+        <Export messages={list.messages} loadAll={list.query.hasNextPage ? () => allLetters(search) : undefined} />
+      )}
+    </Group>
+  );
   return (
     <Page
       title={name}
@@ -211,26 +226,7 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
           <Figure value={figures?.consumers} incomplete={figures?.incomplete} />
         </Tile>
       </div>
-      <Card
-        title={t.newestFirst}
-        actions={
-          <Group gap="xs">
-            {isFiltered && list.messages.length > 0 && (
-              <Button variant="default" size="xs" loading={selectAll.isPending} onClick={() => selectAll.mutate()}>
-                {t.selectMatching}
-              </Button>
-            )}
-            {selected.length > 0 ? (
-              <Export messages={selected} />
-            ) : (
-              <Export
-                messages={list.messages}
-                loadAll={list.query.hasNextPage ? () => allLetters(search) : undefined}
-              />
-            )}
-          </Group>
-        }
-      >
+      <Card title={t.newestFirst} actions={!isTyping && listActions}>
         {selectAll.error && <Failure error={selectAll.error} />}
         {figures?.deadLetters === 0n && !figures.incomplete ? (
           none
