@@ -71,6 +71,7 @@ def consume_at_source(c, source, producer):
     consumer = listen(c, GROUP, TOPIC, endpoint=source.endpoint, fail_tag="fails")
     check(consumer.wait(has_all(sent), 2 * PATIENCE)[1], "RocketMQ does not deliver")
     consumer.stop()
+    source.store_begin_of_retries(GROUP)
     source.store_ends(TOPIC, QUEUES, GROUP)
     wait_until(lambda: source.consumed(TOPIC, GROUP) >= len(sent), "RocketMQ has not stored the position", PATIENCE)
     return sent, sent[-1]

@@ -185,6 +185,11 @@ class RocketMq:
                 end = ask(broker, GET_MAX_OFFSET, topic=topic, queueId=queue)[0]["offset"]
                 ask(broker, UPDATE_CONSUMER_OFFSET, consumerGroup=group, topic=topic, queueId=queue, commitOffset=end)
 
+    def store_begin_of_retries(self, group):
+        """A classic push consumer does that only once it has found its topic of retries, which can take 20 s."""
+        for broker in self.brokers:
+            ask(broker, UPDATE_CONSUMER_OFFSET, consumerGroup=group, topic=f"%RETRY%{group}", queueId=0, commitOffset=0)
+
     def consumed(self, topic, group):
         """The sum of the group's positions, as the brokers have stored them."""
         files = [broker.data / "config" / "consumerOffset.json" for broker in self.brokers]
