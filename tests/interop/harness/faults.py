@@ -33,6 +33,10 @@ class Name:
             file.write(self.others + "".join(f"{address} {self.name}\n" for address in addresses))
             file.truncate()
 
+    def remove(self):
+        """Before its file goes, because nothing can be mounted on a deleted one."""
+        subprocess.run(["umount", "--lazy", "/etc/hosts"], check=True)
+
 
 def one_name(name, port, ports, hosts):
     """In a world of one's own: `name`:`port` leads to all of these ports of this machine, as a name with several addresses in DNS would to several machines."""

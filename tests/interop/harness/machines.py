@@ -96,6 +96,7 @@ class FullCluster(MachineCluster):
         form = functools.partial(self.form, new_server=self.new_server, port=self.port)
         self.machines = changing_members.Machines(self.context, *flags, form=form)
         self.name = Name(f"machines-{self.port}.test", self.context.dir / "hosts")
+        self.stack.callback(self.name.remove)
         self.publish()
         self.await_registries()
         self.fill()
