@@ -53,10 +53,11 @@ class Operator:
         endpoint = next(row["endpoint"] for row in rows if row["role"] == role and row["state"] == state)
         return next(process for process in self.cluster.processes if self.address(process) == endpoint)
 
-    def await_health(self):
+    def await_health(self, apart_from=None):
         def is_well(registry):
             status = self.cluster.status(registry)
-            return not status["troubles"] and all(row["state"] != "learner" for row in status["services"])
+            troubles = [one for one in status["troubles"] if one["code"] != apart_from]
+            return not troubles and all(row["state"] != "learner" for row in status["services"])
 
         self.traffic.until_some(lambda: all(map(is_well, self.registries)), 2 * SECONDS, "the cluster is healthy")
 
@@ -109,6 +110,8 @@ class Operator:
                 process.use(self.cluster.binaries)
                 stopped(self.cluster, process)()
                 self.cluster.await_registries()
+            self.await_health(apart_from="upgrade_not_finalized")
+            self.cluster.control("--timeout=20s", "cluster", "finalize")
 
     def renew_certificate(self):
         def all_show_it():
