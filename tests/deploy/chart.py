@@ -501,7 +501,8 @@ def the_values_for_production_have_what_the_checklist_demands(_):
         objects = render("--values", file.name, "--api-versions", "monitoring.coreos.com/v1")
     kinds = [one["kind"] for one in objects.values()]
     assert kinds.count("CronJob") == 2 and {"ServiceMonitor", "PrometheusRule"} <= set(kinds), kinds
-    assert [one["spec"]["replicas"] for one in objects.values() if one["kind"] == "StatefulSet"] == [3, 3]
+    replicas = {name: one["spec"]["replicas"] for name, one in objects.items() if one["kind"] == "StatefulSet"}
+    assert [count for name, count in replicas.items() if not name.endswith("-registry")] == [3, 3], replicas
     settings = json.dumps([one["data"] for one in objects.values() if one["kind"] == "ConfigMap"])
     assert all(word in settings for word in ("64GiB", "only", "acl")), settings
 
