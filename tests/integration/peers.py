@@ -336,6 +336,29 @@ def _(context):
             consumer.kill()
 
 
+@case("peers: receive --follow moves to another of its endpoints when the one that it asks is killed or frozen")
+def _(context):
+    cluster = Machines(context, form=Peer)
+    output, endpoints = context.dir / "received", ",".join(machine.address for machine in cluster.all)
+    words = ["--endpoint", endpoints, "receive", "t", "--group", "g", "--follow", "--ack"]
+
+    def gets(body):
+        until(lambda: cluster.registry.run_ctl("send", "t", body).returncode == 0, SECONDS, "the others take it")
+        until(lambda: body in output.read_text(), SECONDS, f"the message {body}")
+
+    with open(output, "w") as file, subprocess.Popen([context.bin / "fulmarctl", *words], stdout=file) as consumer:
+        try:
+            gets("at-first")
+            cluster.all[0].kill()
+            gets("after-the-kill")
+            cluster.all[0].server.launch()
+            cluster.await_well()
+            cluster.all[1].server.freeze()
+            gets("after-the-freeze")
+        finally:
+            consumer.kill()
+
+
 @case("peers: all three machines give way to ones with new addresses under traffic, with TLS and users")
 def _(context):
     check_all_are_replaced(context, *with_tls(context), form=Peer)

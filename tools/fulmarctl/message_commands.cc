@@ -241,11 +241,12 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
     if (!arguments.follow || !(MayPass(status) || absl::IsResourceExhausted(status) || absl::IsInternal(status))) return status;
     if (!std::exchange(is_waiting, true)) std::cerr << "waiting: " << status.message() << "\n";
     absl::SleepFor(absl::Seconds(1));
+    if (auto present = BrokersFromAnyEndpoint(session, session.Name(arguments.topic)); present.ok()) brokers = std::move(present);
     return absl::OkStatus();
   };
   const absl::Time until = absl::Now() + wait;
   for (size_t turn = 0;; ++turn) {
-    const v2::MessageQueue& queue = (*brokers)[turn % brokers->size()];
+    const v2::MessageQueue queue = (*brokers)[turn % brokers->size()];
     const int want = arguments.follow ? 32 : std::min(arguments.max - received, 32);
     absl::StatusOr<std::vector<v2::Message>> messages = Poll(session, arguments, queue, want, arguments.follow ? std::max(each, absl::Seconds(1)) : each);
     FULMAR_RETURN_IF_ERROR(unless_passing(messages.status()));

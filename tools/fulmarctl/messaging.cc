@@ -43,6 +43,16 @@ absl::StatusOr<T> Await(Session& session, Start start) {
   return ToAbsl(library::ResultOf(status, std::move(value)));
 }
 
+absl::StatusOr<std::vector<v2::MessageQueue>> BrokersNamedBy(Session& session, const std::string& endpoint,
+                                                             const v2::Resource& topic) {
+  auto queues = Await<std::vector<v2::MessageQueue>>(
+      session, [&](const auto& done) { library::QueuesV2(session.rpc(), endpoint, topic, done); });
+  std::set<std::string> seen;
+  if (queues.ok())
+    std::erase_if(*queues, [&](const auto& queue) { return !seen.insert(queue.broker().name()).second; });
+  return queues;
+}
+
 }  // namespace
 
 absl::Status ToAbsl(const client::Status& status) { return {AbslCodeOf(status), WithFlagHint(status)}; }
@@ -64,12 +74,15 @@ absl::StatusOr<client::Producer> ProducerOf(const Session& session, client::Prod
 }
 
 absl::StatusOr<std::vector<v2::MessageQueue>> BrokersOf(Session& session, const v2::Resource& topic) {
-  auto queues = Await<std::vector<v2::MessageQueue>>(
-      session, [&](const auto& done) { library::QueuesV2(session.rpc(), session.options().endpoint, topic, done); });
-  std::set<std::string> seen;
-  if (queues.ok())
-    std::erase_if(*queues, [&](const auto& queue) { return !seen.insert(queue.broker().name()).second; });
-  return queues;
+  return BrokersNamedBy(session, session.options().endpoint, topic);
+}
+
+absl::StatusOr<std::vector<v2::MessageQueue>> BrokersFromAnyEndpoint(Session& session, const v2::Resource& topic) {
+  absl::StatusOr<std::vector<v2::MessageQueue>> brokers = BrokersOf(session, topic);
+  for (const std::string& other : session.options().other_endpoints) {
+    if (!brokers.ok()) brokers = BrokersNamedBy(session, other, topic);
+  }
+  return brokers;
 }
 
 absl::StatusOr<std::vector<v2::Message>> ReceiveFrom(Session& session, v2::ReceiveMessageRequest request,

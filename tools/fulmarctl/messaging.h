@@ -31,6 +31,8 @@ using client::internal::AddressOf;
 
 // One queue of each broker that holds the topic.
 absl::StatusOr<std::vector<v2::MessageQueue>> BrokersOf(Session& session, const v2::Resource& topic);
+// The same from the first of the user's endpoints that has a route now.
+absl::StatusOr<std::vector<v2::MessageQueue>> BrokersFromAnyEndpoint(Session& session, const v2::Resource& topic);
 // `request` says everything but `queue` and `wait`. None: nothing came in time.
 absl::StatusOr<std::vector<v2::Message>> ReceiveFrom(Session& session, v2::ReceiveMessageRequest request,
                                                      const v2::MessageQueue& queue, absl::Duration wait);

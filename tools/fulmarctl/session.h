@@ -22,7 +22,7 @@ namespace v2 = apache::rocketmq::v2;
 
 struct SessionOptions {
   std::string endpoint = "127.0.0.1:8081";
-  std::vector<std::string> other_endpoints;  // to which producers and workers move when that one fails
+  std::vector<std::string> other_endpoints;  // to which producers and consumers move when that one fails
   bool tls = false;
   std::string ca_file;             // empty: the system's roots
   std::string certificate_file, key_file;  // shown to a server that wants to see one; both or none
