@@ -3,6 +3,8 @@
 import contextlib
 import datetime
 import re
+import socket
+import ssl
 import struct
 import time
 
@@ -14,7 +16,7 @@ from classic_port import SUCCESS
 from classic_producer import SEND, Producer
 from classic_sends import SYSTEM_BUSY
 from console_client import LISTEN, SECRET, USERS, WRITABLE, Api, message, with_users
-from harness import case, check, same, until
+from harness import case, check, port_of, same, until
 from insight import ShardsWithConsole, consuming, standalone
 from message_health import PARKS_SOON, await_problems
 from promise_table.stream_wire import RESOURCE_EXHAUSTED, UNIMPLEMENTED, Stream
@@ -194,6 +196,26 @@ def _(context):
 
     check(health.returncode == 7 and "plaintext on a TLS listener" in health.stdout, health)
     check("for example 127.0.0.1" in health.stdout, health)
+
+
+@case("refusals: clients that gave up their handshake before the server could answer do not count")
+def _(context):
+    server = context.server(*certificate(context, "tls"), "--server.tls.mode=only")
+    server.freeze()
+    for _ in range(MANY):
+        with socket.create_connection(("127.0.0.1", port_of(server.endpoint))) as line:
+            line.setblocking(False)
+            with contextlib.suppress(ssl.SSLWantReadError), tls_over(line) as tls:
+                tls.do_handshake()
+    server.thaw()
+
+    server.ctl("--tls", f"--ca={context.dir}/tls.crt", "cluster", "health")
+
+    same(server.metric('fulmar_grpc_connections_refused_total{reason="handshake"'), 0)
+
+
+def tls_over(line):
+    return ssl.create_default_context().wrap_socket(line, server_hostname="localhost", do_handshake_on_connect=False)
 
 
 def with_gateway(context):

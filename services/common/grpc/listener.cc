@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <pthread.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
@@ -37,6 +38,11 @@ bool Watch(const Fd& epoll, int fd, uint64_t id, uint32_t events, int operation 
   event.events = events;
   event.data.u64 = id;
   return epoll_ctl(epoll.get(), operation, fd, &event) == 0;
+}
+
+bool HasHungUp(const Fd& fd) {
+  pollfd asked = {.fd = fd.get(), .events = POLLRDHUP};
+  return poll(&asked, 1, 0) == 1;
 }
 
 }  // namespace
@@ -205,6 +211,8 @@ void Listener::OnFirstByte(uint64_t id, Connection& connection) {
   }
   if (got != 1) return static_cast<void>(connections_.erase(id));  // gone before it said anything: a port check
   const bool tls = first == kTlsHandshake;
+  // It has given up while the server was starting or frozen, so its handshake cannot end, and nobody is refused.
+  if (tls && HasHungUp(connection.fd)) return static_cast<void>(connections_.erase(id));
   if (tls && options_.tls == TlsMode::kPlaintextOnly) return Refuse(id, counters_->tls_refused, "TLS on a plaintext listener");
   if (!tls && (options_.tls == TlsMode::kTlsOnly || options_.tls == TlsMode::kMutual)) return Refuse(id, counters_->plaintext_refused, "plaintext on a TLS listener");
   const int on = 1;
