@@ -42,10 +42,6 @@ std::string TimeText(int64_t seconds) {
   return absl::FormatTime("%FT%TZ", absl::FromUnixSeconds(seconds), absl::UTCTimeZone());
 }
 
-bool IsFull(const Replica& replica) {
-  return replica.disk_full() || (replica.has_free_disk_bytes() && replica.free_disk_bytes() < kNoSpace);
-}
-
 // Null: nobody knows them.
 const ShardReplicas* ReplicasOf(const GetClusterStatusResponse& status, const std::string& log) {
   for (const ShardReplicas& replicas : status.replicas())
@@ -367,6 +363,10 @@ std::string NeededBy(const GetClusterStatusResponse& status, const ServiceStatus
 }
 
 }  // namespace
+
+bool IsFull(const Replica& replica) {
+  return replica.disk_full() || (replica.has_free_disk_bytes() && replica.free_disk_bytes() < kNoSpace);
+}
 
 std::string NameOf(const ServiceStatus& process) {
   const std::string at = process.endpoint().empty() ? "" : absl::StrCat(" at ", process.endpoint());

@@ -25,6 +25,8 @@ void SortWorstFirst(std::vector<Problem>& problems);
 // NotFound: it is none of the cluster's.
 absl::StatusOr<std::vector<std::string>> NeededFor(const v1::GetClusterStatusResponse& status, const std::string& node);
 
+// Also if it has not noticed that yet, because it still writes into files that have their space.
+bool IsFull(const v1::Replica& replica);
 // "replica 2 of shard-0 at 10.0.0.6:8082", "registry 10.0.0.5:8081".
 std::string NameOf(const v1::ServiceStatus& process);
 // "leader", "follower", "learner", "answers", "silent", "never seen", "NOT SERVING".

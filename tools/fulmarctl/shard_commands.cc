@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/admin/cluster_problems.h"
 #include "services/admin/leader_views.h"
 #include "services/common/base/status.h"
 #include "tools/fulmarctl/classic_readers.h"
@@ -36,7 +37,7 @@ const char* RoleText(const Replica& replica) {
 
 std::string DiskText(const Replica& replica) {
   if (!replica.has_free_disk_bytes()) return "-";
-  return absl::StrCat(replica.disk_full() ? "FULL, " : "", BytesText(replica.free_disk_bytes()), " free");
+  return absl::StrCat(admin::IsFull(replica) ? "FULL, " : "", BytesText(replica.free_disk_bytes()), " free");
 }
 
 bool IsFollowersView(const ShardReplicas& shard) { return shard.problem().empty() && admin::LeaderIn(shard) != nullptr && !admin::IsLeadersView(shard); }
@@ -62,7 +63,7 @@ absl::Status List(Session& session, const std::string& shard, bool json) {
                             {"active", replica.active()},
                             {"matched", replica.matched()},
                             {"lag", IsLagKnown(one, replica) ? ordered_json(replica.lag()) : ordered_json()},
-                            {"diskFull", replica.disk_full()}});
+                            {"diskFull", admin::IsFull(replica)}});
         if (replica.has_free_disk_bytes()) replicas.back()["freeDiskBytes"] = replica.free_disk_bytes();
       }
       out.push_back({{"shard", one.shard()}, {"term", one.term()}, {"changing", one.changing()}, {"problem", one.problem()}, {"replicas", replicas}});
