@@ -197,21 +197,13 @@ def _(context):
     check_restore(cluster)
 
 
-@case("procedures: a deleted topic comes back, and a purged one is copied from a backup, as the manual says")
+@case("procedures: a deleted topic comes back as the manual says")
 def _(context):
     cluster = peers_with_a_message(context)
-    back_up(cluster)
 
     cluster.registry.ctl("topic", "delete", "orders")
     with Procedure(cluster, "topics.md", "Bring back") as procedure:
         check("orders" in procedure.run(1), "the topic is listed")
-        procedure.run(2)
-    check_message_is_kept(cluster)
-
-    cluster.registry.ctl("topic", "delete", "orders", "--purge", "--force")
-    cluster.await_well()
-    with Procedure(cluster, "restore.md", "Copy a topic from a backup") as procedure:
-        procedure.run(1)
         procedure.run(2)
     check_message_is_kept(cluster)
 

@@ -1,35 +1,61 @@
-"""The checklist of docs/production.md, with the page's own settings and commands."""
+"""The checklist of docs/production.md, with the page's own settings and commands, and emergencies of that cluster."""
 
+import contextlib
 import os
 import re
 import shutil
+import subprocess
 from unittest import mock
 
-from changing_members import SECONDS, Machines, Peer, with_tls
-from harness import ROOT, Skip, case, same, until
-from procedures import Procedure
+from changing_members import SECONDS, Machines, Peer
+from harness import ROOT, Skip, case, check, same, until
+from procedures import Procedure, back_up
 
-USERS = "users: {operator: {secret: of-the-operator, admin: true}, fulmar: {secret: of-the-servers, service: true}}"
+USERS = "users: {operator: {secret: of-the-operator, admin: true%s}, fulmar: {secret: of-the-servers, service: true}}"
+CHOSEN_BY_TEST = ("server.listen", "server.metrics", "server.data", "server.peers", "registry.classic_address")
 
 
 def settings_of_page(files):
     block = re.search(r"```yaml\n(.*?)```", (ROOT / "docs/production.md").read_text(), re.DOTALL)[1]
     settings = dict(re.findall(r"(?m)^(\S+): (\S+)", block))
-    return [f"--{key}={files.get(value, value)}" for key, value in settings.items()]
+    return [f"--{key}={files.get(value, value)}" for key, value in settings.items() if key not in CHOSEN_BY_TEST]
+
+
+def certificate_commands():
+    """Those of the manual, for the addresses of the test's machines: one for the authority, and one for the servers."""
+    if not shutil.which("openssl"):
+        raise Skip("openssl is not installed")
+    page = (ROOT / "docs/security.md").read_text().replace("\\\n", "")
+    page = re.sub(r"IP:10\.0\.0\.(\d)", lambda found: f"IP:127.0.0.{int(found[1]) - 3}", page)
+    return re.findall(r"(?m)^    (openssl .*)", page)
+
+
+def shell(context, command):
+    subprocess.run(command, shell=True, cwd=context.dir, check=True, capture_output=True)
+
+
+@contextlib.contextmanager
+def peers_for_production(context):
+    """Yields the cluster, and the test's file for each one that the manual names."""
+    for command in certificate_commands():
+        shell(context, command)
+    files = {f"/etc/fulmar/tls/{name}": context.dir / name for name in ("tls.crt", "tls.key", "ca.crt")}
+    files["/etc/fulmar/acl.yaml"] = context.write("acl.yaml", USERS % "")
+    files["/etc/fulmar/operator.secret"] = secret = context.write("secret", "of-the-operator")
+    profile = f"default: {{tls: true, ca: {context.dir}/ca.crt, access-key: operator, secret-file: {secret}}}"
+    with mock.patch.dict(os.environ, FULMAR_PROFILES=str(context.write("profiles.yaml", profile))):
+        yield Machines(context, *settings_of_page(files), form=Peer), files
+
+
+def allow(cluster, rights):
+    cluster.context.write("acl.yaml", USERS % f", {rights}")
 
 
 @case("production: three peers with the page's settings pass its checklist")
 def _(context):
     if not shutil.which("curl"):
         raise Skip("curl is not installed")
-    with_tls(context)
-    certificate = context.dir / "tls.crt"
-    files = {f"/etc/fulmar/tls/{name}": context.dir / name for name in ("tls.crt", "tls.key")}
-    files |= {"/etc/fulmar/tls/ca.crt": certificate, "/etc/fulmar/acl.yaml": context.write("acl.yaml", USERS)}
-    secret = context.write("secret", "of-the-operator")
-    profile = f"default: {{tls: true, ca: {certificate}, access-key: operator, secret-file: {secret}}}"
-    with mock.patch.dict(os.environ, FULMAR_PROFILES=str(context.write("profiles.yaml", profile))):
-        cluster = Machines(context, *settings_of_page(files), form=Peer)
+    with peers_for_production(context) as (cluster, _):
         first = cluster.all[0].server
         until(first._serving, SECONDS, "the first peer has named its port for metrics")
         with Procedure(cluster, "production.md", "Three peers") as checklist:
@@ -37,9 +63,48 @@ def _(context):
             checklist.words["http://10.0.0.5:9464/metrics"] = f"http://{first.metrics}/metrics"
             for number in range(1, 7):
                 checklist.run(number)
-            checklist.wait(7)
+            checklist.run(7)
+            until(lambda: first.metric("fulmar_backup_last_success_timestamp_seconds"), SECONDS, "it has a time")
             checklist.wait(8)
             checklist.run(8)
+
+
+@case("production: a purged topic is copied from a backup as the manual says")
+def _(context):
+    with peers_for_production(context) as (cluster, files):
+        asked = cluster.registry
+        asked.ctl("topic", "create", "orders")
+        allow(cluster, "pub: [orders], sub: [orders], groups: [billing]")
+        for machine in cluster.all:
+            until(lambda one=machine.server: "file_taken" in one.text(), SECONDS, "it has the new rights")
+        asked.ctl("send", "orders", "kept")
+        back_up(cluster)
+        asked.ctl("topic", "delete", "orders", "--purge", "--force")
+        cluster.await_well()
+
+        with Procedure(cluster, "restore.md", "Copy a topic from a backup") as procedure:
+            procedure.words |= files
+            procedure.run(2)
+            procedure.run(3)
+
+        same([one["body"] for one in asked.receive("orders", "billing", 1)], ["kept"])
+
+
+@case("production: doctor warns before a certificate expires, and names an expired one as the cause")
+def _(context):
+    authority, for_servers = certificate_commands()
+    shell(context, authority)
+    files = [f"--server.tls.{kind}={context.dir}/tls.{end}" for kind, end in (("certificate", "crt"), ("key", "key"))]
+    doctor = ("--tls", f"--ca={context.dir}/ca.crt", "doctor")
+
+    shell(context, for_servers.replace("-days 365", "-days 1"))
+    said = context.server(*files, "--server.tls.mode=both").ctl(*doctor)
+    check(re.search("warning +the certificate of .* expires at", said), said)
+
+    request = "openssl req -new -key tls.key -subj /CN=fulmar -addext subjectAltName=IP:127.0.0.1"
+    shell(context, f"{request} | openssl x509 -req -CA ca.crt -CAkey ca.key -copy_extensions copy -days 0 -out tls.crt")
+    said = context.server(*files, "--server.tls.mode=both").run_ctl(*doctor)
+    check(said.returncode == 1 and "certificate has expired at" in said.stdout and "--ca" not in said.stdout, said)
 
 
 @case("production: doctor names each item that a plain server lacks", gate=True)

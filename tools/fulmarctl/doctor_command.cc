@@ -13,8 +13,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "grpc/grpc_security_constants.h"
 #include "grpc/health/v1/health.grpc.pb.h"
 #include "services/broker/api/duplicate_id.h"
+#include "services/common/grpc/tls_certificate.h"
 #include "services/common/net/host_port.h"
 #include "services/common/system/system_clock.h"
 #include "services/mirror/caller.h"
@@ -26,6 +28,7 @@
 #include "tools/fulmarctl/readers.h"
 #include "tools/fulmarctl/insight_commands.h"
 #include "tools/fulmarctl/messaging.h"
+#include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/production_checks.h"
 
 namespace fulmar::ctl {
@@ -36,6 +39,8 @@ using nlohmann::ordered_json;
 
 using doctor::Finding;
 using doctor::Verdict;
+
+constexpr char kRenew[] = "replace its file; no restart is needed (docs/security.md)";
 
 class Findings {
  public:
@@ -68,37 +73,59 @@ class Findings {
   std::vector<Finding> all_;
 };
 
-grpc::Status Health(Session& session, const std::string& address, HealthCheckResponse& response) {
-  const auto stub = grpc::health::v1::Health::NewStub(session.channel(address));
-  return stub->Check(session.NewContext().get(), {}, &response);
+// What a server says of itself, and shows.
+struct Greeting {
+  grpc::Status status;
+  bool serves = false;
+  absl::Time certificate_ends = absl::InfiniteFuture();
+};
+
+Greeting Greet(Session& session, const std::string& address) {
+  const std::unique_ptr<grpc::ClientContext> call = session.NewContext();
+  HealthCheckResponse response;
+  Greeting greeting{grpc::health::v1::Health::NewStub(session.channel(address))->Check(call.get(), {}, &response)};
+  greeting.serves = response.status() == HealthCheckResponse::SERVING;
+  if (!greeting.status.ok() || !session.options().tls) return greeting;
+  for (const grpc::string_ref& pem : call->auth_context()->FindPropertyValues(GRPC_X509_PEM_CERT_PROPERTY_NAME))
+    greeting.certificate_ends = common::CertificateExpiry({.certificate_chain = {pem.data(), pem.size()}});
+  return greeting;
 }
 
-// Whether somebody answers there who expects TLS, or does not.
-bool AnswersOtherwise(const Session& session, const std::string& address) {
+// Finds somebody who expects TLS, or does not, or whose certificate is not trusted.
+Greeting GreetOtherwise(const Session& session, const std::string& address) {
   SessionOptions options = session.options();
   options.skip_verify = true;
   if (session.options().skip_verify || !options.tls) options.tls = !options.tls;
   Session other(options);
-  HealthCheckResponse response;
-  return Health(other, address, response).ok();
+  return Greet(other, address);
+}
+
+// As early as the alert FulmarCertificateExpires.
+void LookAtCertificate(absl::Time ends, const std::string& address, Findings& findings) {
+  constexpr absl::Duration kSoon = absl::Hours(7 * 24);
+  const absl::Duration left = ends - absl::Now();
+  if (left > kSoon) return;
+  const bool is_over = left <= absl::ZeroDuration();
+  findings.Add({Verdict::kDoubtful, absl::StrCat("the certificate of ", address, is_over ? " has expired at " : " expires at ", TimeText(ends)), kRenew});
 }
 
 // Whether calls get there at all; adds what it found.
 bool Reached(Session& session, const std::string& address, const std::string& who, Findings& findings) {
-  HealthCheckResponse response;
-  const grpc::Status status = Health(session, address, response);
+  const auto [status, serves, certificate_ends] = Greet(session, address);
   const bool tls = session.options().tls;
   if (status.ok()) {
-    const bool serves = response.status() == HealthCheckResponse::SERVING;
     findings.Add({serves ? Verdict::kGood : Verdict::kBad,
                   absl::StrCat(who, " ", address, " answers (", tls ? "TLS" : "plaintext", ")", serves ? "" : ", but says that it does not serve"),
                   serves ? "" : "its log and `fulmarctl cluster status` say why"});
+    LookAtCertificate(certificate_ends, address, findings);
     return true;
   }
   std::string advice = "check that the server is running there, and that no firewall is in the way";
   if (absl::StrContains(status.error_message(), "DNS")) {
     advice = "this host name is unknown here; clients need one that they can resolve";
-  } else if (AnswersOtherwise(session, address)) {
+  } else if (const Greeting other = GreetOtherwise(session, address); tls && other.certificate_ends <= absl::Now()) {
+    advice = absl::StrCat("the server's certificate has expired at ", TimeText(other.certificate_ends), ": ", kRenew);
+  } else if (other.status.ok()) {
     advice = !tls ? "the server accepts only TLS: use --tls here, and switch on TLS in your clients"
              : session.options().skip_verify ? "the server accepts only plaintext: omit --tls, and switch off TLS in your clients"
                                              : "the server's certificate cannot be verified: name the authority that issued it with --ca, and in your clients too";
@@ -271,8 +298,7 @@ absl::Status ExamineForProduction(const SessionOptions& options, bool json) {
     SessionOptions plain = session.options();
     plain.tls = plain.skip_verify = false;
     Session without_tls(std::move(plain));
-    HealthCheckResponse response;
-    const bool takes_plaintext = Health(without_tls, options.endpoint, response).ok();
+    const bool takes_plaintext = Greet(without_tls, options.endpoint).status.ok();
     for (Finding& finding : doctor::CheckForProduction(session, takes_plaintext)) findings.Add(std::move(finding));
     LookAtCluster(session, findings);
   }

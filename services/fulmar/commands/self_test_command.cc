@@ -53,6 +53,8 @@ absl::Status TestDisk(const std::string& folder) {
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<common::File> file, files.Open(path, common::OpenMode::kCreateOrOpen));
   FULMAR_RETURN_IF_ERROR(files.Remove(path));  // now, so that an interruption leaves nothing behind
 
+  Print("disk: folder", folder, "");
+
   const absl::Time begin = absl::Now();
   FULMAR_RETURN_IF_ERROR(file->ZeroFill(0, kFileBytes));
   const double speed = static_cast<double>(kFileBytes >> 20) / absl::ToDoubleSeconds(absl::Now() - begin);
