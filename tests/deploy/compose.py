@@ -22,7 +22,8 @@ def compose(*words):
     environment = {**os.environ, **PORTS, "FULMAR_TAG": image.VERSION, "PROMETHEUS_IMAGE": PROMETHEUS}
     folder = ROOT / "deploy"
     text = 'version: "3.9"\n' + (folder / "compose.yaml").read_text()
-    return run("docker-compose", "-p", PROJECT, "--project-directory", folder, "-f", "-", *words, env=environment, input=text)
+    # It takes the relative paths of a file on standard input from the working directory, even with --project-directory.
+    return run("docker-compose", "-p", PROJECT, "-f", "-", *words, env=environment, input=text, cwd=folder)
 
 
 def give_to_docker(tag, name):

@@ -13,9 +13,9 @@ PODMAN = ["podman", "--runtime", HERE / "oci-runtime", "--cgroup-manager", "cgro
 BUILDAH = ["buildah", "build", "--isolation", "chroot", "--pull-never", "--format", "docker", "--layers"]
 
 
-def run(*words, seconds=600, **options):
+def run(*words, seconds=600, cwd=ROOT, **options):
     """Its output; fails with that when it fails."""
-    done = subprocess.run([str(word) for word in words], cwd=ROOT, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=seconds, **options)
+    done = subprocess.run([str(word) for word in words], cwd=cwd, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=seconds, **options)
     if done.returncode != 0:
         raise AssertionError(f"{' '.join(map(str, words))[:300]}: exit {done.returncode}\n{done.stdout[-3000:]}")
     return done.stdout.strip()
