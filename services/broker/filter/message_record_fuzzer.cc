@@ -17,6 +17,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     std::string again = EncodeMessageRecord(*message);
     if (message->sender != 0) AddSender(again, message->sender);
     if (!message->dedup_key.empty()) AddDedupKey(again, message->dedup_key);
+    if (message->number != kNoNumber) AddNumber(again, message->number);
     FULMAR_CHECK(again == bytes);
     FULMAR_CHECK(ParseMessageRecord(again)->body == message->body);
     const MessageSource source = SourceOf(*message, "%RETRY%g", 1);
