@@ -100,7 +100,6 @@ class OffsetClientTest : public ::testing::Test {
     StartServer();
     grpc::ChannelArguments arguments;
     arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 20);
-    arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 20);
     arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 50);
     common::GrpcServerOptions client_options;
     client_options.listen = "127.0.0.1:0";
