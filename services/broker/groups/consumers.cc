@@ -285,6 +285,7 @@ void Consumers::Begin(Subscription& subscription, Subscribes when) {
 }
 
 SubscribedQueue& Consumers::AddQueue(Subscription& subscription, Queue& queue, int64_t cursor, const std::optional<Basis>& basis) {
+  if (cursor < queue.counters.next) ++queue.rewinds;
   SubscribedQueue& made = subscription.queues_.Add(MakeQueue(subscription, queue, cursor));
   made.writes.BeginAfter(first_sequence_);
   made.basis = QueueBasis(basis);

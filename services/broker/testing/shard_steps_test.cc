@@ -617,6 +617,29 @@ TEST_F(ShardStepsTest, AResetAndANewGroupBeginBehindMessagesWhoseRemovalIsUnderW
   EXPECT_EQ(world.counts.lost, 0u);
 }
 
+// A removal that reaches a group's cursor first waits until that cursor is kept.
+TEST_F(ShardStepsTest, AGroupThatComesWhileARemovalWaitsForProgressLosesNothing) {
+  constexpr absl::Duration kInterval = absl::Seconds(20);
+  world.options.retention_time = absl::Hours(1);
+  world.options.retention_check_interval = kInterval;
+  Topic("kept", index::TopicType::kNormal).retention = {.messages = 10, .unconsumed = absl::Hours(1)};
+  world.Start();
+  ASSERT_FALSE(world.Receive("kept", "g").ok());
+  Store("kept", 200);
+  world.scheduler.RunFor(kInterval - absl::Seconds(1));
+  world.progress.write_takes = absl::Seconds(3);
+  ASSERT_EQ(world.Drain("kept", "g").size(), 200u);
+  Store("kept", 200);
+  world.scheduler.RunFor(absl::Seconds(2));
+
+  (void)world.Receive("kept", "new");
+  world.progress.write_takes = absl::ZeroDuration();
+  world.scheduler.RunFor(absl::Minutes(2));
+
+  EXPECT_EQ(world.counts.lost, 0u);
+  EXPECT_EQ(world.Drain("kept", "new").size(), 400u);
+}
+
 // Queues are looked at from the last name to the first, so "kept" has been decided on when the carrying of "busy"
 // begins.
 TEST_F(ShardStepsTest, AResetAndANewGroupBeginBehindMessagesWhoseSegmentIsAboutToGo) {
