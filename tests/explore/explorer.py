@@ -17,7 +17,7 @@ import time
 import ctest
 import report
 
-HANG_SECONDS = 900
+HANG_SECONDS = 1500  # a long year waits for three minutes at each new leader that follows a restore
 MOST_LISTED = 100  # of more tests, only those that fail are named
 USES_SEED = re.compile(r"FULMAR_SEED=\d+$", re.MULTILINE)  # sim::TestSeed() prints this when it is first called
 SKIPS = re.compile(r"^(?:\[  SKIPPED \]|SKIP )", re.MULTILINE)

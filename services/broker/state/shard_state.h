@@ -66,7 +66,7 @@ struct Queue {
   int64_t indexed_from = -1;
   LogPosition newest_copy;  // of the messages that were carried to the head of the log; 0: the log has none
   uint64_t edits = 0;       // grows when entries change or go: whoever keeps some in memory reads them again
-  uint64_t rewinds = 0;     // grows when a reader is put back: who looks at the readers in slices may have missed that
+  uint64_t rewinds = 0;     // grows when a reader is put back, or is new and has messages: who has looked at the readers has missed that
   int64_t doomed_below = 0;  // the leader has decided to remove the messages below it, and a reset stops there
 
   bool has_copies() const { return newest_copy.value != 0; }
