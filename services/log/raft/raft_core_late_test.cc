@@ -18,7 +18,7 @@ using ::testing::IsEmpty;
 
 // The fields of raft-rs's Message that are used here, for node 3.
 struct PeerMessage {
-  enum Type { kAppend = 3, kVote = 5, kHeartbeat = 8, kPreVote = 17, kPreVoteResponse = 18 };
+  enum Type { kAppend = 3, kVote = 5, kVoteResponse = 6, kHeartbeat = 8, kPreVote = 17, kPreVoteResponse = 18 };
   Type type;
   int64_t from;
   int64_t term;
@@ -90,6 +90,24 @@ TEST_F(RaftCoreLateTest, ALeaderThatWasHeardIsNotForgotten) {
   Step({.type = PeerMessage::kVote, .from = 2, .term = 4, .index = 1, .log_term = 1});
   PersistAll();
   EXPECT_EQ(core->Status().vote, 2u);
+}
+
+// Goal: each replica of a new log is a founder, so any two can elect the next leader. Method: one vote comes late.
+TEST_F(RaftCoreLateTest, TheFirstLeaderWaitsForEveryVote) {
+  RaftStored stored;
+  stored.conf_state.voters = {1, 2, 3};
+  core = *RaftCore::Open({.node_id = 3}, stored);
+  for (int tick = 0; tick < 100; ++tick) core->Tick();
+  for (const int64_t from : {1, 2}) Step({.type = PeerMessage::kPreVoteResponse, .from = from, .term = 1});
+  PersistAll();
+
+  Step({.type = PeerMessage::kVoteResponse, .from = 1, .term = 1});
+  PersistAll();
+  EXPECT_EQ(core->Status().leader, 0u);
+
+  Step({.type = PeerMessage::kVoteResponse, .from = 2, .term = 1});
+  PersistAll();
+  EXPECT_EQ(core->Status().leader, 3u);
 }
 
 // Goal: a first leader whose entry has reached nobody can be elected again, but never by a node that has lost its disk.

@@ -125,7 +125,7 @@ pub struct Engine {
     quiet_ticks: usize,
     // A peer was told to take over in this term.
     told_to_take_over: bool,
-    // Those who would vote for this node, which has no entry yet.
+    // Those who vote or would vote for this node, which has no entry yet.
     founders: Vec<Message>,
     // Of a node without an entry: it has voted, so it has its disk since the log was founded.
     is_founder: bool,
@@ -268,9 +268,10 @@ impl Engine {
         }
     }
 
-    // The votes count when all are there.
+    // The pre-votes count when all are there, and so do the votes, because only a vote makes a founder.
     fn found_with(&mut self, vote: Message) -> Result<(), Fail> {
-        self.founders.retain(|other| other.term == vote.term && other.from != vote.from);
+        let round = |one: &Message| (one.term, one.get_msg_type());
+        self.founders.retain(|other| round(other) == round(&vote) && other.from != vote.from);
         self.founders.push(vote);
         if self.founders.len() + 1 < self.node.raft.prs().conf().voters().ids().len() {
             return Ok(());
@@ -429,7 +430,8 @@ impl Engine {
                 }
                 self.founds_with = (message.from, message.term);
             }
-            if message.get_msg_type() == MessageType::MsgRequestPreVoteResponse && !message.reject {
+            let votes = [MessageType::MsgRequestPreVoteResponse, MessageType::MsgRequestVoteResponse];
+            if votes.contains(&message.get_msg_type()) && !message.reject {
                 return self.found_with(message);
             }
             // Entries behind others are refused by raft-rs, whose answer the leader needs to find out what to offer.
