@@ -63,6 +63,7 @@ class RosterWorld : public LogGroup {
     EXPECT_TRUE(Node(2).AppendAndWait("newest").ok());
     Kill(2);
     Disk successor = Swap(1, std::move(old));
+    Pass();  // what was sent to 3 must find nobody there
     Start(1);
     Start(3);
     scheduler.RunFor(absl::Seconds(30));
