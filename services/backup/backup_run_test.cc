@@ -234,7 +234,7 @@ TEST_F(BackupRunTest, ALogThatHasLostEntriesIsRefusedAlsoByAPlainCopy) {
 TEST_F(BackupRunTest, ADamagedPieceIsNamedAndTheNextRunRepairsAllGenerationsThatHaveIt) {
   const Day day = NextDay(60);
   const Published first = Publish(day);
-  world.folder.FlipBit(FileOf(first, 1), 5000);
+  world.folder.FlipBit(FileOf(first, 1), log::kSegmentHeaderBytes + 100);  // a piece may have only one record
   const absl::Status damage = VerifyCopy(*world.target, first.generation.logs.at("broker")).status();
   EXPECT_THAT(std::string(damage.message()), HasSubstr(FileOf(first, 1)));
   EXPECT_TRUE(absl::IsDataLoss(world.Restore(1).status()));
