@@ -84,7 +84,7 @@ EXPLORE = Part(
     "every seeded test with fresh seeds",
     2700,
     {"release": [*FOR_INTEROP, "fulmar_unit_tests"]},
-    wants=LANGUAGES,
+    wants=[*LANGUAGES, "grpcurl"],
     prepares=[INSTALL_CLIENTS],
 )
 FUZZ = Part("fuzz", "every fuzz target, briefly", 600, {"dev": ["fulmar_fuzzers"]}, ["fuzz"])
