@@ -5,7 +5,7 @@ import time
 
 from classic_consumer import Member
 from classic_producer import Producer
-from harness import case, check, same, until
+from harness import SLOWNESS, case, check, same, until
 from shards import Shards
 
 REFUSED, NOT_FOUND = 4, 3
@@ -27,25 +27,33 @@ def with_interim(server, kind, fill, old=(), interim=()):
 
 
 def check_waiting_and_delayed_arrive(server, broker, **places):
+    delay = 12 * SLOWNESS  # The merge must fit into it.
+    due = 0.0
+
     def fill():
+        nonlocal due
         server.ctl("send", "t", "consumed by all")
         for group in ("quick", "slow"):
             server.receive("t", group, 1)
         for number in range(150):
             Producer(broker).store("t", f"waits {number}".encode())
-        server.ctl("send", "t", "soon", "--delay", "12s", "--tag", "a", "--key", "k", "--property", "p=q")
-        Producer(broker).store("t", b"classic, soon", TIMER_DELAY_SEC="12")
+        due = time.monotonic() + delay
+        server.ctl("send", "t", "soon", "--delay", f"{delay}s", "--tag", "a", "--key", "k", "--property", "p=q")
+        Producer(broker).store("t", b"classic, soon", TIMER_DELAY_SEC=str(delay))
         server.ctl("send", "t", "next week", "--delay", "168h")
 
     with_interim(server, "mixed", fill, **places)
-    filled = time.monotonic()
 
     said = server.json("topic", "merge", "t")
 
     same((said["waiting"], said["delayed"]), (150, 3), "what it has sent")
-    same(bodies(server.receive("t", "slow", 150)), [f"waits {number}" for number in range(150)], "one queue's order")
-    late = {one["body"]: one for one in server.receive("t", "slow", 2, wait="20s")}
-    check(time.monotonic() - filled > 8, "delayed messages have come early")
+    came = server.receive("t", "slow", 150)
+    check(time.monotonic() >= due or not any("soon" in body for body in bodies(came)), "delayed ones have come at once")
+    came += server.receive("t", "slow", 152 - len(came), wait=f"{delay + 8}s")
+    check(time.monotonic() >= due, "delayed messages have come early")
+    late = {one["body"]: one for one in came if "soon" in one["body"]}
+    waiting = [body for body in bodies(came) if body not in late]
+    same(waiting, [f"waits {number}" for number in range(150)], "one queue's order")
     same(sorted(late), ["classic, soon", "soon"])
     same((late["soon"]["tag"], late["soon"]["keys"], late["soon"]["properties"]["p"]), ("a", ["k"], "q"))
     same(server.json("receive", "t", "--group", "slow", "--wait", "1s"), [], "further messages")

@@ -114,16 +114,17 @@ def _(context):
 
 @case("a change of a group or topic waits for every shard, and succeeds without one that does not answer")
 def _(context):
-    shards = Shards(context, "a", "b")
-    shards.ctl("group", "create", "g")
-    shards.ctl("topic", "create", "t", "--queues", 1)
-    shards.ctl("send", "t", "the registry knows its shards")
-    shards.brokers["b"].freeze()
+    # Each change gets its own cluster, because nothing waits for a shard once its lease at the registry has run out.
     for change in (["topic", "update", "t", "--queues", 2], ["group", "suspend", "g"]):
+        shards = Shards(context, "a", "b")
+        shards.ctl("group", "create", "g")
+        shards.ctl("topic", "create", "t", "--queues", 1)
+        shards.ctl("send", "t", "the registry knows its shards")
+        shards.brokers["b"].freeze()
         began = time.monotonic()
         shards.ctl("--timeout", "50s", *change)
         check(time.monotonic() - began >= 3, change, "did not wait for the frozen shard")
-    shards.brokers["b"].process.send_signal(signal.SIGCONT)
+        shards.brokers["b"].thaw()
     same([group["suspended"] for group in shards.json("group", "list")], [True], "suspended")
 
 
