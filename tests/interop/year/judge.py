@@ -128,11 +128,12 @@ class Stall:
         self.began = self.explained = self.shown = self.reported = now
         self.left = None
 
-    def verdict(self, now, causes, left=None, is_hidden=False, seems_well=False):
+    def verdict(self, now, causes, left=None, is_hidden=False, seems_well=False, back_since=0.0):
         """Why the wait has been too long, if it has. `causes` are the codes that `group why` gives now.
 
         `left` is what the team still waits for. A group for which that has changed does not stand still.
         `is_hidden`: it waits for messages, although the lag is 0. `seems_well`: `cluster health` has no complaint.
+        `back_since`: when a killed server last served again. The two minutes of a filter start over with each leader.
         """
         if not seems_well or self.left != left:
             self.reported = now
@@ -147,7 +148,7 @@ class Stall:
         self.left = left
         if now - self.explained > STALL_SECONDS:
             return f"nothing has moved for {STALL_SECONDS} s, and `group why` has named no cause, but says {causes}"
-        if now - self.began > LONGEST_SECONDS:
+        if now - max(self.began, back_since) > LONGEST_SECONDS:
             return f"nothing has helped in {LONGEST_SECONDS} s, and `group why` says {causes}"
         return None
 

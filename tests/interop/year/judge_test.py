@@ -114,6 +114,11 @@ class StallTest(unittest.TestCase):
     def test_no_cause_excuses_a_wait_for_ever(self):
         self.assertIn("nothing has helped", Stall(0).verdict(LONGEST_SECONDS + 1, ["waits_for_member"]))
 
+    def test_the_longest_wait_starts_over_with_a_new_leader(self):
+        stall = Stall(0)
+        self.assertIsNone(stall.verdict(200 + LONGEST_SECONDS, ["waits_for_member"], back_since=200))
+        self.assertIn("nothing has helped", stall.verdict(201 + LONGEST_SECONDS, ["waits_for_member"], back_since=200))
+
 
 if __name__ == "__main__":
     unittest.main()

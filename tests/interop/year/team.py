@@ -236,7 +236,7 @@ class Team:
                 asked = time.monotonic()
                 self.note(f"waits, because {left[0]}; causes: {causes}")
                 is_hidden, seems_well = is_lag and self.shows_no_lag(why), is_lag and self.seems_well()
-                verdict = stall.verdict(asked, causes, left, is_hidden, seems_well)
+                verdict = stall.verdict(asked, causes, left, is_hidden, seems_well, self.site.back_since)
 
     def pass_time(self, seconds):
         if self.site.has_failed.wait(seconds):
