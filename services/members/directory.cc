@@ -247,6 +247,7 @@ v1::Card Directory::card() const {
   card.set_history(log_.history.id);
   card.set_term(log_.term);
   card.set_leads(log_.leader != 0 && log_.leader == card.replica());
+  card.set_knows_no_leader(log_.leader == 0);
   for (const uint64_t id : log_.members) {
     const auto known = own_.all().find(id);
     if (id == card.replica() && IsAddress(card.address())) {
@@ -349,14 +350,16 @@ void Directory::AgreeOnCluster(uint64_t random) {
 }
 
 // A service that was restored has another history, and one that was emptied has another cluster. Either is believed
-// only where the former one was, and only while that one is silent.
+// only where the former one was, only while that one is silent, and only with a leader, which a wrong disk lacks.
 void Directory::FindOtherService(const Answers& answers) {
   std::set<std::string> places;
   for (const auto& [id, address] : AddressesOfMembers(offset_)) places.insert(address);
   if (places.empty()) places = SetOf(options_.offset_endpoints);
   bool may_be_there = false;  // An empty replica knows the cluster before it has a history.
   for (const auto& [address, answer] : answers) {
-    if (!answer.card || !IsOffsetReplica(*answer.card)) continue;
+    if (!answer.card) continue;
+    if (cluster() != 0 && answer.card->knows_no_leader()) places.erase(address);
+    if (!IsOffsetReplica(*answer.card)) continue;
     if (offset_history_ == 0 || answer.card->history() != 0) return;
     may_be_there = true;
     places.erase(address);

@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <utility>
 
 namespace fulmar::members {
 namespace {
@@ -307,6 +308,39 @@ TEST_F(DirectoryTest, NewIdentityIsBelievedOnlyWhereTheServiceWas) {
   Settle();
   EXPECT_NE(broker.cluster(), cluster);
   EXPECT_THAT(broker.OffsetEndpoints(), ElementsAre("o:2"));
+}
+
+TEST_F(DirectoryTest, AWrongDiskWithoutALeaderDoesNotMakeABrokerForgetItsService) {
+  Directory& broker = StartBroker({"o:2"});
+  Settle();
+  const uint64_t cluster = broker.cluster();
+  auto away = std::exchange(running_, {});
+  running_.insert(away.extract("b:1"));
+  const History other = {.cluster = 7, .id = 10};
+  StartWithHistory("o:2", 2, other).Know({.term = 99, .history = other, .members = {2, 9}, .voters = {2, 9}});
+  Settle();
+
+  away.erase("o:2");
+  running_.erase("o:2");
+  running_.merge(away);
+  Settle();
+
+  EXPECT_EQ(broker.cluster(), cluster);
+  EXPECT_EQ(broker.AnsweringOffset(), "o:1");
+}
+
+TEST_F(DirectoryTest, AFollowerWhereTheServiceWasLeadsToARestoredOneElsewhere) {
+  Directory& broker = StartBroker({"o:2"});
+  Settle();
+  for (const auto& [id, address] : founders_) running_.erase(address);
+  const History restored = {.cluster = 7, .id = 11};
+  StartWithHistory("o:2", 2, restored);
+  StartWithHistory("new:1", 9, restored);
+  Elect(9, {2, 9}, restored);
+
+  Settle();
+
+  EXPECT_EQ(broker.AnsweringOffset(), "new:1");
 }
 
 TEST_F(DirectoryTest, ProgramsWithoutCardsAreCalledAsConfigured) {
