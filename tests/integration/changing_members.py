@@ -108,16 +108,18 @@ class Machines:
         return json.loads(done.stdout) if done.stdout else {"services": [], "troubles": [done.stderr]}
 
     def await_well(self, server=None):
+        """Afterwards, the cluster can lose a machine."""
         wanted = sorted(address for machine in self.all for address in machine.addresses.values())
         said = {}
 
         def is_well():
             said.update(self.status(server))
             troubles = [one for one in said["troubles"] if "archives" not in str(one) and "not final" not in str(one)]
+            troubles += [row for row in said["services"] if row["state"] == "learner"]
             return not troubles and sorted(row["endpoint"] for row in said["services"]) == wanted
 
         try:
-            until(is_well, SECONDS, "the status has exactly the present machines, and no problem")
+            until(is_well, SECONDS, "the status has exactly the present machines, no learner and no problem")
         except AssertionError as error:
             raise AssertionError(f"{error}: {said}") from None
 
