@@ -182,8 +182,7 @@ def _(context):
         same((again["offset"], again["channel"], again["attempt"]), (offsets[2] + 1, "c", 1))
 
 
-@case("C++ client: it hears of a lost channel through a gateway, and does not begin what it had prefetched", gate=True)
-def _(context):
+def check_prefetched_message_changes_hands(context, waits_seconds):
     server = Shards(context, "a").registry
     server.ctl("group", "create", "n%g", "--channels", "exclusive")
     for topic in "tu":
@@ -198,6 +197,7 @@ def _(context):
         delivered(loser, 1)
         producer.send("t", b"prefetched", channel="c")
         until(lambda: call(loser, "status")["pending"] == 2, 30, "the message is prefetched")
+        time.sleep(waits_seconds)
 
         subscribe(winner, "c")
         same(until(lambda: call(loser, "lost_channels")["channels"], 30, "the loser hears it"), ["t/c"])
@@ -207,6 +207,16 @@ def _(context):
         same([(one.body, one.attempt) for one in delivered(winner, 1)], [(b"prefetched", 1)])
         same(texts(delivered(loser, 2)), ["slow", "kept"])
         same(call(winner, "lost_channels")["channels"], [])
+
+
+@case("C++ client: it hears of a lost channel through a gateway, and does not begin what it had prefetched", gate=True)
+def _(context):
+    check_prefetched_message_changes_hands(context, 0)
+
+
+@case("C++ client: it also hands back a lost channel's message that it first has to ask the server about")
+def _(context):
+    check_prefetched_message_changes_hands(context, 4)  # It is sure of a prefetched message for 3 s.
 
 
 @case("C++ client: a listener that gives up its lost channel uses no attempt")

@@ -178,10 +178,13 @@ bool Listening::IsUnwanted(const Job& job, const ReceivedMessage& message) const
          channels_.HasLeft(message, job.delivery->arrival().at);
 }
 
-// The end of a stream or of the client frees a message. Without either, the server may still count it as ours. An
-// expired one is not acknowledged, so that only the server can end a message.
+// The end of a stream or of the client frees a message. Without either, the server may still count it as ours. It does
+// so even if it has refused to let us keep a message of a lost channel, since a listener could be at work. An expired
+// one is not acknowledged, so that only the server can end a message.
 void Listening::Drop(Job& job, size_t index, const ReceivedMessage& message) const {
-  const bool is_freed = MustDrop(job, index, message) && (job.delivery->is_encoded() || job.feed.is_giving_up());
+  const bool may_be_of_lost_channel = job.delivery->IsLost(index) && !message.channel.empty();
+  const bool is_freed_by_stream = job.delivery->is_encoded() && !may_be_of_lost_channel;
+  const bool is_freed = MustDrop(job, index, message) && (is_freed_by_stream || job.feed.is_giving_up());
   is_freed ? job.feed.Finish(*job.delivery, index, std::nullopt) : job.feed.HandBack(*job.delivery, index);
 }
 
