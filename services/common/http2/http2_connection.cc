@@ -230,7 +230,8 @@ bool Http2Connection::ReadOnce() {
   const std::span<char> buffer(server_.buffer_.get(), read_size_.next());
   size_t wanted = buffer.size();
   ssize_t size = 0;
-  if (Room room = socket_->is_tls() ? Room() : RoomForData(); room.size >= PlacedRead::kLeastRoomBytes) {
+  // The end of a long message is placed however short it is, since it would otherwise be taken for a short message.
+  if (Room room = socket_->is_tls() ? Room() : RoomForData(); room.size >= (expects_long_ ? 1 : PlacedRead::kLeastRoomBytes)) {
     PlacedRead read(std::move(room), data_left_, most_data_, buffer);
     wanted = read.wanted();
     size = socket_->Read(read.pieces());

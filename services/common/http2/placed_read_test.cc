@@ -82,9 +82,12 @@ class PlacedReadTest : public testing::Test {
   void SendInParts(std::string_view bytes, size_t most) {
     for (size_t size = 0; !bytes.empty(); bytes.remove_prefix(size)) {
       size = std::min(bytes.size(), 1 + Below(Below(4) == 0 ? 20 : most));
-      RunAndWait(loop_, [&] { ASSERT_TRUE(client_->Send(bytes.substr(0, size))); });
-      for (int unread = 1; unread > 0; std::this_thread::yield()) ASSERT_EQ(ioctl(servers_end_, FIONREAD, &unread), 0);
+      SendPart(bytes.substr(0, size));
     }
+  }
+  void SendPart(std::string_view bytes) {
+    RunAndWait(loop_, [&] { ASSERT_TRUE(client_->Send(bytes)); });
+    for (int unread = 1; unread > 0; std::this_thread::yield()) ASSERT_EQ(ioctl(servers_end_, FIONREAD, &unread), 0);
   }
   std::vector<Upload> TakeRequests() {
     std::vector<Upload> taken;
@@ -117,6 +120,21 @@ TEST_F(PlacedReadTest, OnlyTheEdgesOfLongMessagesAreCopied) {
       EXPECT_LT(request.copied, kMessageBytes / 4);
     }
   }
+}
+
+TEST_F(PlacedReadTest, ALateEndOfOneMessageDoesNotHaveTheNextOneCopied) {
+  constexpr size_t kPartBytes = 99'000;  // The fourth part lies within the last frame.
+  for (const uint32_t stream : {1U, 3U}) {
+    std::string frames = Headers(stream, GrpcRequest("/"));
+    const std::string message = AnyMessage();
+    for (size_t at = 0; at < kMessageBytes; at += kFrameBytes)
+      frames += Data(stream, message.substr(at, kFrameBytes), at + kFrameBytes < kMessageBytes ? 0 : 1);
+
+    for (size_t at = 0; at < frames.size(); at += kPartBytes) SendPart(frames.substr(at, kPartBytes));
+
+    ASSERT_TRUE(client_->Answer(stream).whole);
+  }
+  EXPECT_LT(TakeRequests().at(1).copied, kMessageBytes / 4);
 }
 
 TEST_F(PlacedReadTest, MessagesArriveWholeWhateverComesBetweenTheirFramesAndWhereverAReadEnds) {
