@@ -350,7 +350,8 @@ void Directory::AgreeOnCluster(uint64_t random) {
 }
 
 // A service that was restored has another history, and one that was emptied has another cluster. Either is believed
-// only where the former one was, only while that one is silent, and only with a leader, which a wrong disk lacks.
+// only where the former one was, only while that one is silent, and only with a leader, which one of several replicas
+// cannot get alone. A process that knows no cluster yet does not wait for a leader.
 void Directory::FindOtherService(const Answers& answers) {
   std::set<std::string> places;
   for (const auto& [id, address] : AddressesOfMembers(offset_)) places.insert(address);

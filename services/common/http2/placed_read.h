@@ -28,7 +28,7 @@ struct Room {
 // It guesses that full frames of this stream come next. If something else does, the rest is copied as after any read.
 class PlacedRead {
  public:
-  // A smaller room is not worth a read of its own.
+  // A message with a smaller room is short, and not worth a read of its own.
   static constexpr size_t kLeastRoomBytes = 32 << 10;
   // Enough for the headers of the next request, and so little that its message is placed too.
   static constexpr size_t kFollowingBytes = 2048;

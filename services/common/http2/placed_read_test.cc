@@ -56,6 +56,16 @@ class RoomyStream final : public Http2Stream {
   size_t size_ = 0, copied_ = 0;
 };
 
+// A whole request, with its message in full frames.
+std::string FramesOf(uint32_t stream, const std::string& message) {
+  std::string frames = Headers(stream, GrpcRequest("/"));
+  for (size_t at = 0; at < message.size(); at += kFrameBytes) {
+    const bool is_last = at + kFrameBytes >= message.size();
+    frames += Data(stream, message.substr(at, kFrameBytes), is_last ? NGHTTP2_FLAG_END_STREAM : 0);
+  }
+  return frames;
+}
+
 class PlacedReadTest : public testing::Test {
  protected:
   PlacedReadTest() {
@@ -107,11 +117,8 @@ class PlacedReadTest : public testing::Test {
 TEST_F(PlacedReadTest, OnlyTheEdgesOfLongMessagesAreCopied) {
   for (uint32_t stream = 1; stream < 10; stream += 2) {
     const std::string message = AnyMessage();
-    std::string frames = Headers(stream, GrpcRequest("/"));
-    for (size_t at = 0; at < kMessageBytes; at += kFrameBytes)
-      frames += Data(stream, message.substr(at, kFrameBytes), at + kFrameBytes < kMessageBytes ? 0 : 1);
 
-    ASSERT_TRUE(client_->Send(frames));
+    ASSERT_TRUE(client_->Send(FramesOf(stream, message)));
 
     ASSERT_TRUE(client_->Answer(stream).whole);
     const Upload request = TakeRequests().at(0);
@@ -125,10 +132,7 @@ TEST_F(PlacedReadTest, OnlyTheEdgesOfLongMessagesAreCopied) {
 TEST_F(PlacedReadTest, ALateEndOfOneMessageDoesNotHaveTheNextOneCopied) {
   constexpr size_t kPartBytes = 99'000;  // The fourth part lies within the last frame.
   for (const uint32_t stream : {1U, 3U}) {
-    std::string frames = Headers(stream, GrpcRequest("/"));
-    const std::string message = AnyMessage();
-    for (size_t at = 0; at < kMessageBytes; at += kFrameBytes)
-      frames += Data(stream, message.substr(at, kFrameBytes), at + kFrameBytes < kMessageBytes ? 0 : 1);
+    const std::string frames = FramesOf(stream, AnyMessage());
 
     for (size_t at = 0; at < frames.size(); at += kPartBytes) SendPart(frames.substr(at, kPartBytes));
 
