@@ -26,6 +26,7 @@ from cpp_agent import message
 
 ATTEMPT, CHANNEL = 16, 21  # of SystemProperties
 FIRST, END, OFFSET, LAST, TIME = range(1, 6)  # of ChannelStart
+RETRY = 1  # of Settle
 CHATS = {"ann": ["a1", "a2", "a3"], "bob": ["b1", "b2"]}
 HOUR_MS = 3_600_000
 
@@ -64,31 +65,47 @@ def texts(messages):
     return [one.body.decode() for one in messages]
 
 
+def add_channel(server, client, channel):
+    calls = Channel(server.endpoint, "apache.rocketmq.v2.MessagingService", client)
+    (answer,) = calls.call("SyncLiteSubscription", {2: {2: "t"}, 3: {2: "g"}, 4: channel})
+    same(decode(answer[1][0])[1], [20000], answer)
+
+
 @case("channel ways: a stream through a gateway publishes, gets only its channels, and pauses one", gate=True)
 def _(context):
     server = with_lite_topic(Shards(context, "a", "b").registry)
     send_chats(server)
     same(streams.publish(server, streams.batch("x", system={CHANNEL: "no name"}))[1].code, 40020)
     consumer = streams.Consumer(server, {"x-mq-client-id": "me"})
-    calls = Channel(server.endpoint, "apache.rocketmq.v2.MessagingService", "me")
-
-    def add(channel):
-        (answer,) = calls.call("SyncLiteSubscription", {2: {2: "t"}, 3: {2: "g"}, 4: channel})
-        same(decode(answer[1][0])[1], [20000], answer)
 
     def pause_next(seconds):
         batch = decode(next(one[2][0] for one in iter(consumer.receive, None) if one[2]))
         (only,) = map(decode, batch[3])
         system = decode(only[3][0])
-        consumer.send({2: {1: batch[1][0], 2: 1, 7: {1: seconds}}})
+        consumer.send({2: {1: batch[1][0], 2: RETRY, 7: {1: seconds}}})
         return only[4], system[CHANNEL], system[ATTEMPT]
 
-    add("ann")
+    add_channel(server, "me", "ann")
     began = time.monotonic()
     same([pause_next(1), pause_next(3600)], [([b"a1"], [b"ann"], [1])] * 2)
     check(time.monotonic() - began >= 0.99, "the pause has ended early")
-    add("bob")
+    add_channel(server, "me", "bob")
     same(consumer.take(2), CHATS["bob"])
+
+
+@case("channel ways: a stream hands back the message of a channel that it has lost, and uses no attempt")
+def _(context):
+    server = with_lite_topic(context.server())
+    server.ctl("group", "create", "g", "--channels", "exclusive", "--max-attempts", 1)
+    send_chats(server)
+    loser, winner = (streams.Consumer(server, {"x-mq-client-id": name}) for name in ("loser", "winner"))
+    add_channel(server, "loser", "bob")
+    same(loser.take(1, settle=False), ["b1"])
+    add_channel(server, "winner", "bob")
+
+    loser.send({2: {1: loser.handles[0], 2: RETRY}})
+
+    same(winner.take(2), CHATS["bob"])
 
 
 @case("channel ways: HTTP sends to channels, and receives them in a group that gets all", gate=True)
