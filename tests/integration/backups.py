@@ -153,9 +153,14 @@ def _(context):
     everybody = replicas([*cluster.addresses, address])
     cluster.broker(address, "--broker.replicas=" + everybody, "--broker.replica.joins").launch()
     cluster.ctl("shard", "add", "shard-0", 4)
-    transfer = ["shard", "transfer", "shard-0", 4]
+
     # It loses the election while the followers do not know its address, and the command then says to try again.
-    until(lambda: cluster.registry.run_ctl(*transfer).returncode == 0, 60, "the new replica leads")
+    def leads():
+        done = cluster.registry.run_ctl("shard", "transfer", "shard-0", 4)
+        check(done.returncode == 0 or "has won the election" in done.stderr, done.stderr)
+        return done.returncode == 0
+
+    until(leads, 60, "the new replica leads")
 
     for broker in cluster.brokers:
         context.fulmar("backup", "--data", broker.data, "--to", "backup", seconds=120)
