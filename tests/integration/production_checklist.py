@@ -107,6 +107,44 @@ def _(context):
     check(said.returncode == 1 and "certificate has expired at" in said.stdout and "--ca" not in said.stdout, said)
 
 
+@case("production: doctor names a certificate that lacks the address as the cause", gate=True)
+def _(context):
+    authority, for_servers = certificate_commands()
+    shell(context, authority)
+    shell(context, for_servers.replace(",IP:127.0.0.1", ""))
+    files = [f"--server.tls.{kind}={context.dir}/tls.{end}" for kind, end in (("certificate", "crt"), ("key", "key"))]
+
+    said = context.server(*files, "--server.tls.mode=both").run_ctl("--tls", f"--ca={context.dir}/ca.crt", "doctor")
+
+    check(said.returncode == 1 and "does not have this address" in said.stdout and "--ca" not in said.stdout, said)
+
+
+@case("production: a peer does not take a certificate that the others would refuse, but takes a renewed one", gate=True)
+def _(context):
+    authority, for_servers = certificate_commands()
+    with peers_for_production(context) as (cluster, _):
+        peer = cluster.all[0]
+        wrong = {
+            "self-signed certificate": for_servers.replace("-CA ca.crt -CAkey ca.key", ""),
+            "purpose": for_servers.replace(",clientAuth", ""),
+            f"lacks this server's address {peer.host}": for_servers.replace(f"IP:{peer.host},", ""),
+        }
+
+        def refusals():
+            return [str(one) for one in cluster.status(peer.server)["troubles"] if "is not in force" in str(one)]
+
+        for reason, command in wrong.items():
+            shell(context, command)
+            until(lambda why=reason: any(why in one for one in refusals()), SECONDS, f"the status says: {reason}")
+            peer.server.ctl("topic", "list")  # It has a new connection, and checks the certificate.
+
+        shell(context, for_servers)
+        until(lambda: not refusals(), SECONDS, "the renewed certificate is in force")
+
+        shell(context, f"{authority} && {for_servers}")
+        until(lambda: peer.server.run_ctl("topic", "list").returncode == 0, SECONDS, "a new authority is in force")
+
+
 @case("production: doctor names each item that a plain server lacks", gate=True)
 def _(context):
     server = context.server()

@@ -78,6 +78,7 @@ struct Greeting {
   grpc::Status status;
   bool serves = false;
   absl::Time certificate_ends = absl::InfiniteFuture();
+  bool certificate_lacks_host = false;
 };
 
 Greeting Greet(Session& session, const std::string& address) {
@@ -86,8 +87,12 @@ Greeting Greet(Session& session, const std::string& address) {
   Greeting greeting{grpc::health::v1::Health::NewStub(session.channel(address))->Check(call.get(), {}, &response)};
   greeting.serves = response.status() == HealthCheckResponse::SERVING;
   if (!greeting.status.ok() || !session.options().tls) return greeting;
-  for (const grpc::string_ref& pem : call->auth_context()->FindPropertyValues(GRPC_X509_PEM_CERT_PROPERTY_NAME))
-    greeting.certificate_ends = common::CertificateExpiry({.certificate_chain = {pem.data(), pem.size()}});
+  const absl::StatusOr<common::HostPort> called = common::ParseHostPort(address);
+  for (const grpc::string_ref& pem : call->auth_context()->FindPropertyValues(GRPC_X509_PEM_CERT_PROPERTY_NAME)) {
+    const common::TlsIdentity shown{.certificate_chain = {pem.data(), pem.size()}};
+    greeting.certificate_ends = common::CertificateExpiry(shown);
+    greeting.certificate_lacks_host = called.ok() && !common::HasName(shown, called->host);
+  }
   return greeting;
 }
 
@@ -111,7 +116,7 @@ void LookAtCertificate(absl::Time ends, const std::string& address, Findings& fi
 
 // Whether calls get there at all; adds what it found.
 bool Reached(Session& session, const std::string& address, const std::string& who, Findings& findings) {
-  const auto [status, serves, certificate_ends] = Greet(session, address);
+  const auto [status, serves, certificate_ends, certificate_lacks_host] = Greet(session, address);
   const bool tls = session.options().tls;
   if (status.ok()) {
     findings.Add({serves ? Verdict::kGood : Verdict::kBad,
@@ -125,6 +130,8 @@ bool Reached(Session& session, const std::string& address, const std::string& wh
     advice = "this host name is unknown here; clients need one that they can resolve";
   } else if (const Greeting other = GreetOtherwise(session, address); tls && other.certificate_ends <= absl::Now()) {
     advice = absl::StrCat("the server's certificate has expired at ", TimeText(other.certificate_ends), ": ", kRenew);
+  } else if (tls && other.certificate_lacks_host) {
+    advice = "the server's certificate does not have this address: give the server one that has it, or call it by a name that it has";
   } else if (other.status.ok()) {
     advice = !tls ? "the server accepts only TLS: use --tls here, and switch on TLS in your clients"
              : session.options().skip_verify ? "the server accepts only plaintext: omit --tls, and switch off TLS in your clients"

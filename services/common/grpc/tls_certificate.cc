@@ -101,6 +101,35 @@ bool Names(X509* certificate, const std::string& name) {
   return X509_check_host(certificate, name.c_str(), name.size(), 0, nullptr) == 1;
 }
 
+void FreeCertificates(STACK_OF(X509)* certificates) { sk_X509_pop_free(certificates, X509_free); }
+using Certificates = std::unique_ptr<STACK_OF(X509), Deleter<FreeCertificates>>;
+
+Certificates ParseAll(const std::string& pem) {
+  Certificates all(sk_X509_new_null());
+  const Bio in = ReadBio(pem);
+  while (X509* const next = PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)) {
+    FULMAR_CHECK(sk_X509_push(all.get(), next) > 0, "no memory for a certificate");
+  }
+  ERR_clear_error();  // The text has ended.
+  return all;
+}
+
+// What the identity's own authority says of it, as that of a server and of a client. X509_V_OK: it is accepted.
+int VerdictOfAuthority(const TlsIdentity& identity) {
+  const Certificates chain = ParseAll(identity.certificate_chain), trusted = ParseAll(identity.authority);
+  for (const int purpose : {X509_PURPOSE_SSL_SERVER, X509_PURPOSE_SSL_CLIENT}) {
+    const std::unique_ptr<X509_STORE_CTX, Deleter<X509_STORE_CTX_free>> check(X509_STORE_CTX_new());
+    FULMAR_CHECK(check != nullptr && X509_STORE_CTX_init(check.get(), nullptr, sk_X509_value(chain.get(), 0), chain.get()) == 1, "no memory for a certificate");
+    X509_STORE_CTX_set0_trusted_stack(check.get(), trusted.get());
+    X509_STORE_CTX_set_purpose(check.get(), purpose);
+    X509_STORE_CTX_set_flags(check.get(), X509_V_FLAG_NO_CHECK_TIME);
+    const bool is_accepted = X509_verify_cert(check.get()) == 1;
+    ERR_clear_error();
+    if (!is_accepted) return X509_STORE_CTX_get_error(check.get());
+  }
+  return X509_V_OK;
+}
+
 bool StillGood(const TlsIdentity& identity, const std::vector<std::string>& names, absl::Duration renew_before) {
   const absl::StatusOr<Certificate> certificate = ParseCertificate(identity.certificate_chain, "");
   if (!certificate.ok() || !CheckPair(identity, "", "").ok()) return false;
@@ -188,6 +217,25 @@ absl::Time CertificateExpiry(const TlsIdentity& identity) {
   tm end = {};
   FULMAR_CHECK(ASN1_TIME_to_tm(X509_get0_notAfter(certificate->get()), &end) == 1, "OpenSSL cannot read a time that it has parsed");
   return absl::FromTM(end, absl::UTCTimeZone());
+}
+
+bool HasName(const TlsIdentity& identity, const std::string& host) {
+  const absl::StatusOr<Certificate> certificate = ParseCertificate(identity.certificate_chain, "");
+  FULMAR_CHECK(certificate.ok(), "the certificate has not been checked");
+  return Names(certificate->get(), host);
+}
+
+absl::Status CheckSuccessor(const TlsIdentity& in_force, const TlsIdentity& next, const std::vector<std::string>& hosts, const std::string& certificate_file) {
+  if (in_force.authority.empty()) return absl::OkStatus();
+  const std::string refusal = absl::StrCat("the other servers would refuse the certificate in '", certificate_file, "': ");
+  if (const int verdict = VerdictOfAuthority(next); verdict != X509_V_OK && VerdictOfAuthority(in_force) == X509_V_OK) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(refusal, "it must come from server.tls.authority, and be valid for servers and clients (", X509_verify_cert_error_string(verdict), ")"));
+  }
+  for (const std::string& host : hosts) {
+    if (HasName(in_force, host) && !HasName(next, host)) return absl::InvalidArgumentError(absl::StrCat(refusal, "it lacks this server's address ", host));
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<TlsIdentity> SelfSignedIdentity(const std::string& dir, const std::vector<std::string>& names, absl::Duration renew_before) {

@@ -435,6 +435,7 @@ absl::Status Process::TakeIdentity(const common::TlsIdentity& identity) {
     return absl::InvalidArgumentError(absl::StrCat(
         "the certificate in '", in.tls_certificate, "' expired at ", absl::FormatTime(expiry, absl::UTCTimeZone()),
         ", the one in force is good until ", absl::FormatTime(certificate_expiry_, absl::UTCTimeZone())));
+  FULMAR_RETURN_IF_ERROR(common::CheckSuccessor(identity_, identity, OwnHosts(), in.tls_certificate));
   FULMAR_RETURN_IF_ERROR(server_->UseIdentity(identity));
   if (own_identity_ != nullptr) {
     FULMAR_RETURN_IF_ERROR(own_identity_->Use(identity));
@@ -443,8 +444,23 @@ absl::Status Process::TakeIdentity(const common::TlsIdentity& identity) {
     absl::MutexLock lock(&mutex_);
     own_tls_ = std::move(tls);
   }
+  identity_ = identity;
   ShowExpiry(expiry);
   return absl::OkStatus();
+}
+
+std::vector<std::string> Process::OwnHosts() const {
+  std::vector<std::string> hosts;
+  const auto add = [&hosts](const std::string& address) {
+    if (const auto parsed = common::ParseHostPort(address); parsed.ok()) hosts.push_back(parsed->host);
+  };
+  add(advertised_);
+  for (const ReplicaLink* const link : links_) {
+    for (const Replica& replica : link->replicas().all) {
+      if (replica.id == link->replicas().own_id) add(replica.endpoint);
+    }
+  }
+  return hosts;
 }
 
 }  // namespace fulmar

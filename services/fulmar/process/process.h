@@ -177,6 +177,8 @@ class Process {
   // A certificate, key and authority out of changed files, for everybody whom this process calls or who calls it. An
   // error keeps the last ones.
   absl::Status TakeIdentity(const common::TlsIdentity& identity);
+  // Those by which other processes call this one.
+  std::vector<std::string> OwnHosts() const;
   absl::Status TakeAcl(const std::string& text);
   // The threads that wait for issuers of tokens and for Kubernetes. Most processes never need them.
   common::Executor& Fetchers();
@@ -201,6 +203,7 @@ class Process {
   std::atomic<bool> leaving_ = false;  // told to end
   std::atomic<bool> is_ready_ = false;
   std::string listening_, advertised_, tls_text_;
+  common::TlsIdentity identity_;                          // that was last taken from the files
   absl::Time certificate_expiry_ = absl::InfinitePast();  // of the one in force
   std::unique_ptr<common::IdentityFiles> own_identity_;   // what others are shown; null: they are called in plaintext
   std::shared_ptr<grpc::ChannelCredentials> credentials_;
