@@ -101,7 +101,7 @@ constexpr ProblemKind kProblemKinds[] = {
     {"process_not_serving", Severity::kDegraded, "{process} does not serve: {detail}", "its log says more"},
     {"cannot_reach", Severity::kDegraded, "{process} cannot reach {detail}",
      "if one of them has just started, look again in a few seconds. Otherwise check the network between them, their "
-     "certificates and users, and the addresses in its configuration"},
+     "certificates and users, the addresses in its configuration, and that each has the right data folder"},
     {"file_refused", Severity::kDegraded, "{process}: {detail}",
      "correct the file; until then the process uses the one before"},
     {"object_storage_fails", Severity::kDegraded, "object storage fails at {endpoint}: {detail}",

@@ -56,9 +56,9 @@ absl::StatusOr<std::unique_ptr<RaftStateFile>> OpenState(common::Files& files, c
   if (state.shard_name != options.shard_name || state.node_id != options.node_id)
     return absl::FailedPreconditionError(absl::StrCat(path, " belongs to node ", state.node_id, " of shard '",
                                                       state.shard_name, "', this is node ", options.node_id, " of '",
-                                                      options.shard_name, "'",
+                                                      options.shard_name, "'. Check server.data: this may be another server's folder",
                                                       state.shard_name != options.shard_name ? "" : absl::StrCat(
-                                                          ". If the folder was just restored, empty it and restore again with --replica ", options.node_id)));
+                                                          ". Only if you have just restored it, empty it and restore again with --replica ", options.node_id)));
   return file;
 }
 

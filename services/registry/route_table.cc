@@ -45,7 +45,7 @@ RouteTable::Answer RouteTable::Announce(const Announcement& announcement) {
       strangers_[announcement.shard] = {announcement.endpoint, clock_.Steady()};
       return {.accepted = false,
               .problem = absl::StrCat("shard '", announcement.shard, "' is the name of another log, whose replica ", holder->replica, " is at ", ToString(holder->endpoint), "; the one at ",
-                                      ToString(announcement.endpoint), " gets no calls: give it another name (--broker.shard), or another registry if it belongs to another cluster")};
+                                      ToString(announcement.endpoint), " gets no calls: check its server.data. If that is the right folder, give it another name (--broker.shard), or another registry if it belongs to another cluster")};
     }
     // A leader that has really moved comes back with a later term.
     if (const auto own = replicas_.find({announcement.shard, announcement.replica}); own != replicas_.end()) {

@@ -34,7 +34,7 @@ class ReplicaStream final : public common::ServerReactor {
               absl::StrCat("this is replica ", handler_.id_, " of '", handler_.shard_, "', and the message is for replica ", in.to, " of '", from.shard, "'")};
     } else if (const uint64_t own = handler_.log_ ? handler_.log_() : 0; own != 0 && from.log != 0 && own != from.log) {
       end_ = {grpc::StatusCode::FAILED_PRECONDITION,
-              absl::StrCat("this is replica ", handler_.id_, " of another log that is called '", handler_.shard_, "': two clusters have been mixed up (see broker.replicas and broker.registries of both)")};
+              absl::StrCat("this is replica ", handler_.id_, " of another log that is called '", handler_.shard_, "': two clusters have been mixed up (see server.data of both, and server.peers, or broker.replicas and broker.registries)")};
       FULMAR_LOG_EVERY(absl::Seconds(10), kError, "message_of_another_log",
                        {{"shard", handler_.shard_}, {"replica", from.id}, {"from", context().peer()}, {"effect", "it is refused"}});
     } else if (const uint32_t version = handler_.format_version_(), newest = FormatVersionOf(from.newest_format_version); newest < version) {

@@ -243,7 +243,7 @@ def _(context):
 
     said = context.fulmar(*start, "--peers", f"1@{others[0]},2@{own},3@{others[1]}", status=1)
 
-    check("belongs to node 1" in said, said)
+    check("belongs to node 1" in said and "may be another server's folder" in said, said)
     same(bodies_of(alone.start().receive("t", "g", 1)), ["kept"], "the message")
 
 
