@@ -148,6 +148,11 @@ def _(context):
     until(lambda: [one["what"] for one in cluster.registry.cluster()["troubles"]] == [named], 20, "cluster status")
 
 
+def with_mounts_of(process):
+    """What stands before a command that is to see them. Without --root it would leave a chroot."""
+    return ["nsenter", f"--target={process.pid}", "--mount", "--root", "--wd"]
+
+
 class LastingDisk:
     """A small disk that stays when the servers on it end. A process that sleeps keeps it."""
 
@@ -172,8 +177,7 @@ class ServerOn(Server):
         self.disk = disk
 
     def command(self):
-        # Without --root it would leave a chroot.
-        return ["nsenter", f"--target={self.disk.process.pid}", "--mount", "--root", "--wd", *super().command()]
+        return [*with_mounts_of(self.disk.process), *super().command()]
 
 
 @case("a server that starts on a full disk delivers what it has", gate=True)

@@ -8,7 +8,7 @@ import subprocess
 
 from changing_members import Traffic
 from classic_client import Client
-from full_disks import need_mounts
+from full_disks import need_mounts, with_mounts_of
 from harness import SMALL_SEGMENTS, Server, case, check, free_address, same, until
 from replicas import Cluster, replicas
 from s3_imitations import Bucket
@@ -25,7 +25,7 @@ class SmallDisk:
 
     def __init__(self, folder, holder):
         self.folder = folder
-        self.enter = ["nsenter", f"--mount=/proc/{holder.pid}/ns/mnt"]
+        self.enter = with_mounts_of(holder)
         self.seen = f"/proc/{holder.pid}/root{folder}"
 
     def fulmar(self, context, *arguments, environment):
