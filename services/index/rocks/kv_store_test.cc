@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <fstream>
 #include <functional>
 #include <map>
 #include <memory>
@@ -539,6 +540,34 @@ TEST_F(RocksKvTest, AFlippedBitIsNeverAWrongAnswer) {
     }
   }
   EXPECT_GT(detected, 4);
+}
+
+TEST_F(RocksKvTest, ADamagedTypeInTheManifestIsFoundAtOnce) {
+  const std::string dir = absl::StrCat(dir_.path(), "/deep/index");
+  Open();
+  // Long keys make a manifest of several blocks, with records that are cut into pieces.
+  for (const char letter : {'a', 'b', 'c'}) {
+    Put(std::string(20'000, letter), "v");
+    ASSERT_TRUE(kv_->Flush().ok());
+  }
+  kv_.reset();
+  const std::string bad = absl::StrCat(dir_.path(), "/bad");
+  std::string manifest;
+  std::ifstream(absl::StrCat(dir, "/CURRENT")) >> manifest;
+  std::ifstream records(absl::StrCat(dir, "/", manifest));
+  const uint64_t second_record = 7 + records.seekg(4).get(), third_block = 64 << 10;
+
+  // The first of these is the damage that RocksDB 9.10 reads for ever.
+  for (const uint64_t bit : {8 * (second_record + 6) + 2, 8 * (third_block + 6) + 3}) {
+    std::filesystem::remove_all(bad);
+    std::filesystem::copy(dir, bad);
+    FlipBit(absl::StrCat(bad, "/", manifest), bit);
+    const absl::Status opened = RocksKv::Open({.dir = bad}, background_).status();
+    EXPECT_TRUE(absl::IsDataLoss(opened) && opened.message().find("has a record of type") != std::string::npos) << opened;
+  }
+
+  Open();
+  EXPECT_EQ(kv_->Get(std::string(20'000, 'c')), "v");
 }
 
 TEST_F(RocksKvTest, DamageThatAGetMeetsMakesTheStoreUnhealthyForGood) {

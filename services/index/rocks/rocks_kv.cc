@@ -17,6 +17,7 @@
 #include "services/index/store/overlay.h"
 #include "services/index/rocks/rocks_files.h"
 #include "services/index/rocks/rocks_import.h"
+#include "services/index/rocks/rocks_manifest.h"
 #include "services/index/rocks/rocks_options.h"
 #include "services/index/rocks/rocks_reserve.h"
 
@@ -216,6 +217,7 @@ absl::Status RocksKv::State::Open(const RocksKvOptions& options) {
   dir_ = options.dir;
   rocks.listeners.push_back(std::make_shared<Listener>(*this));
   if (absl::Status status = MakeDirs(*rocks.env, options.dir); !status.ok()) return status;
+  FULMAR_RETURN_IF_ERROR(CheckTypesInManifest(*rocks.env, options.dir));
   files_ = std::make_shared<PatientFiles>(rocks.env->GetFileSystem(), options.retry_interval,
                                           [this](const rocksdb::IOStatus& status) { OnFullDisk(status); });
   env_ = rocksdb::NewCompositeEnv(files_);
