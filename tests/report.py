@@ -133,6 +133,11 @@ def new_records(file):
     file.seek(-len(line), os.SEEK_CUR)
 
 
+def nested_environment(**variables):
+    """For a runner that a test starts. Its results are not those of the test's own runner."""
+    return {name: value for name, value in os.environ.items() if name != RESULTS_VARIABLE} | variables
+
+
 class Report:
     """Prints and counts the tests of one runner. Any thread may call it."""
 

@@ -8,6 +8,7 @@ import image
 from containers import NEWER_SUITE, ROOT, SUITE, podman, run, wait_until
 from launcher import standalone
 from package import debian_with
+from report import nested_environment
 
 EMULATOR = "qemu-aarch64"
 # The tests of what logs, indexes and backups hold, with their stored samples.
@@ -47,9 +48,9 @@ def check_image(name, binaries):
         flags = ["--server.classic_listen=none", "--console.listen=none"]
         with standalone([programs / "fulmar"], folder, *flags) as (endpoint, _):
             image.send_and_receive(endpoint)
-        run("tests/integration/run", "--bin", programs, "--only", "^the data of .* opens", seconds=SLOW_SECONDS)
-        both = {**os.environ, "FULMAR_OTHER_SERVER": str(programs / "fulmar")}
-        run("tests/integration/run", "--bin", binaries, "--only", "^other builds", env=both, seconds=SLOW_SECONDS)
+        both = nested_environment(FULMAR_OTHER_SERVER=str(programs / "fulmar"))
+        for tested, cases in ((programs, "^the data of .* opens"), (binaries, "^other builds")):
+            run("tests/integration/run", "--bin", tested, "--only", cases, env=both, seconds=SLOW_SECONDS)
 
 
 def check_package(package):

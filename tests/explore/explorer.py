@@ -53,8 +53,7 @@ class Case:
 
     def run(self, settings):
         """Raises KeyboardInterrupt if Ctrl-C has ended the test, which may happen before this process hears of it."""
-        environment = {**ctest.SANITIZER_OPTIONS, **os.environ, **settings}
-        environment.pop(report.RESULTS_VARIABLE, None)
+        environment = {**ctest.SANITIZER_OPTIONS, **report.nested_environment(), **settings}
         began = time.monotonic()
         try:
             done = subprocess.run(
@@ -212,8 +211,7 @@ def tell(cases, result, logs):
 
 
 def tell_failures(cases, result, logs):
-    inherited = {name: value for name, value in os.environ.items() if name.startswith("FULMAR_")}
-    inherited.pop(report.RESULTS_VARIABLE, None)
+    inherited = {name: value for name, value in report.nested_environment().items() if name.startswith("FULMAR_")}
     interrupted = False
     for case in cases:
         for number, (cause, (count, run)) in enumerate(case.failures.items(), 1):
