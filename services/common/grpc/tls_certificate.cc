@@ -66,17 +66,22 @@ absl::StatusOr<Certificate> ParseCertificate(const std::string& pem, const std::
   return certificate;
 }
 
+void FreeCertificates(STACK_OF(X509)* certificates) { sk_X509_pop_free(certificates, X509_free); }
+using Certificates = std::unique_ptr<STACK_OF(X509), Deleter<FreeCertificates>>;
+
 // A file that is still being written may end within its second certificate.
-absl::Status CheckAllCertificates(const std::string& pem, const std::string& path) {
+absl::StatusOr<Certificates> ParseCertificates(const std::string& pem, const std::string& path) {
   FULMAR_RETURN_IF_ERROR(ParseCertificate(pem, path).status());
   ERR_clear_error();
+  Certificates all(sk_X509_new_null());
   const Bio in = ReadBio(pem);
-  int whole = 0;
-  for (Certificate next; next.reset(PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)), next != nullptr;) ++whole;
+  while (X509* const next = PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)) {
+    FULMAR_CHECK(sk_X509_push(all.get(), next) > 0, "no memory for a certificate");
+  }
   const bool ended = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
   const std::string problem = OpenSslError();
-  if (!ended) return absl::InvalidArgumentError(absl::StrCat("'", path, "' is damaged after its certificate ", whole, ": ", problem));
-  return absl::OkStatus();
+  if (!ended) return absl::InvalidArgumentError(absl::StrCat("'", path, "' is damaged after its certificate ", sk_X509_num(all.get()), ": ", problem));
+  return all;
 }
 
 // OpenSSL would ask for it on the terminal.
@@ -101,26 +106,14 @@ bool Names(X509* certificate, const std::string& name) {
   return X509_check_host(certificate, name.c_str(), name.size(), 0, nullptr) == 1;
 }
 
-void FreeCertificates(STACK_OF(X509)* certificates) { sk_X509_pop_free(certificates, X509_free); }
-using Certificates = std::unique_ptr<STACK_OF(X509), Deleter<FreeCertificates>>;
-
-Certificates ParseAll(const std::string& pem) {
-  Certificates all(sk_X509_new_null());
-  const Bio in = ReadBio(pem);
-  while (X509* const next = PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)) {
-    FULMAR_CHECK(sk_X509_push(all.get(), next) > 0, "no memory for a certificate");
-  }
-  ERR_clear_error();  // The text has ended.
-  return all;
-}
-
 // What the identity's own authority says of it, as that of a server and of a client. X509_V_OK: it is accepted.
 int VerdictOfAuthority(const TlsIdentity& identity) {
-  const Certificates chain = ParseAll(identity.certificate_chain), trusted = ParseAll(identity.authority);
+  const absl::StatusOr<Certificates> chain = ParseCertificates(identity.certificate_chain, ""), trusted = ParseCertificates(identity.authority, "");
+  FULMAR_CHECK(chain.ok() && trusted.ok(), "the certificates have not been checked");
   for (const int purpose : {X509_PURPOSE_SSL_SERVER, X509_PURPOSE_SSL_CLIENT}) {
     const std::unique_ptr<X509_STORE_CTX, Deleter<X509_STORE_CTX_free>> check(X509_STORE_CTX_new());
-    FULMAR_CHECK(check != nullptr && X509_STORE_CTX_init(check.get(), nullptr, sk_X509_value(chain.get(), 0), chain.get()) == 1, "no memory for a certificate");
-    X509_STORE_CTX_set0_trusted_stack(check.get(), trusted.get());
+    FULMAR_CHECK(check != nullptr && X509_STORE_CTX_init(check.get(), nullptr, sk_X509_value(chain->get(), 0), chain->get()) == 1, "no memory for a certificate");
+    X509_STORE_CTX_set0_trusted_stack(check.get(), trusted->get());
     X509_STORE_CTX_set_purpose(check.get(), purpose);
     X509_STORE_CTX_set_flags(check.get(), X509_V_FLAG_NO_CHECK_TIME);
     const bool is_accepted = X509_verify_cert(check.get()) == 1;
@@ -206,8 +199,8 @@ absl::StatusOr<TlsIdentity> LoadTlsIdentity(const std::string& certificate_file,
 }
 
 absl::Status CheckTlsIdentity(const TlsIdentity& identity, const std::string& certificate_file, const std::string& key_file, const std::string& authority_file) {
-  if (!authority_file.empty()) FULMAR_RETURN_IF_ERROR(CheckAllCertificates(identity.authority, authority_file));
-  FULMAR_RETURN_IF_ERROR(CheckAllCertificates(identity.certificate_chain, certificate_file));
+  if (!authority_file.empty()) FULMAR_RETURN_IF_ERROR(ParseCertificates(identity.authority, authority_file).status());
+  FULMAR_RETURN_IF_ERROR(ParseCertificates(identity.certificate_chain, certificate_file).status());
   return CheckPair(identity, certificate_file, key_file);
 }
 
@@ -225,7 +218,12 @@ bool HasName(const TlsIdentity& identity, const std::string& host) {
   return Names(certificate->get(), host);
 }
 
-absl::Status CheckSuccessor(const TlsIdentity& in_force, const TlsIdentity& next, const std::vector<std::string>& hosts, const std::string& certificate_file) {
+absl::Status CheckSuccessor(const TlsIdentity& in_force, const TlsIdentity& next, const std::vector<std::string>& hosts, absl::Time now,
+                            const std::string& certificate_file) {
+  if (const absl::Time end = CertificateExpiry(in_force), next_end = CertificateExpiry(next); next_end <= now && end > now) {
+    return absl::InvalidArgumentError(absl::StrCat("the certificate in '", certificate_file, "' expired at ", absl::FormatTime(next_end, absl::UTCTimeZone()),
+                                                   ", the one in force is good until ", absl::FormatTime(end, absl::UTCTimeZone())));
+  }
   if (in_force.authority.empty()) return absl::OkStatus();
   const std::string refusal = absl::StrCat("the other servers would refuse the certificate in '", certificate_file, "': ");
   if (const int verdict = VerdictOfAuthority(next); verdict != X509_V_OK && VerdictOfAuthority(in_force) == X509_V_OK) {

@@ -24,9 +24,10 @@ absl::Time CertificateExpiry(const TlsIdentity& identity);
 // Whether a caller who asks for this host name or address accepts the certificate, of an identity that has passed the check.
 bool HasName(const TlsIdentity& identity, const std::string& host);
 
-// Whether the servers of a cluster that accept `in_force` will accept `next` too: as one of their authority, and at each of `hosts`. Times do not
-// count here. Without an authority, servers do not look at certificates. Errors: InvalidArgument, which names `certificate_file` and what it lacks.
-absl::Status CheckSuccessor(const TlsIdentity& in_force, const TlsIdentity& next, const std::vector<std::string>& hosts, const std::string& certificate_file);
+// Whether those who accept `in_force` will accept `next` too; both have passed the check. It must not have expired. Servers with an authority also want
+// it to come from there, and to name each of `hosts`. Errors: InvalidArgument, which names `certificate_file` and what it lacks.
+absl::Status CheckSuccessor(const TlsIdentity& in_force, const TlsIdentity& next, const std::vector<std::string>& hosts, absl::Time now,
+                            const std::string& certificate_file);
 
 // For servers that are to be tried out without further ado: the pair DIR/tls.crt and DIR/tls.key (mode 0600). Made when missing, and made
 // anew when it does not name one of `names` or ends within `renew_before`. Blocking; start-up only.

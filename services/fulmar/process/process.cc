@@ -300,13 +300,13 @@ absl::Status Process::SetUpTls(common::GrpcServerOptions& server) {
     tls_text_ += ", self-signed";
   }
   if (!identity.ok()) return identity.status();
-  server.identity = *std::move(identity);
-  if (!given) ShowExpiry(common::CertificateExpiry(server.identity));  // of a given one WatchFiles() tells
+  server.identity = identity_ = *std::move(identity);
+  if (!given) ShowExpiry();  // of a given one WatchFiles() tells
   return absl::OkStatus();
 }
 
-void Process::ShowExpiry(absl::Time expiry) {
-  certificate_expiry_ = expiry;
+void Process::ShowExpiry() {
+  const absl::Time expiry = common::CertificateExpiry(identity_);
   machine_.metrics
       .AddGauge("fulmar_security_certificate_expiry_timestamp_seconds",
                 "When the certificate in use expires, in seconds since 1970")
@@ -430,12 +430,8 @@ void Process::SetZone(const std::string& zone) {
 absl::Status Process::TakeIdentity(const common::TlsIdentity& identity) {
   const ServerOptions& in = options_.server;
   FULMAR_RETURN_IF_ERROR(common::CheckTlsIdentity(identity, in.tls_certificate, in.tls_key, in.tls_authority));
-  const absl::Time now = machine_.clock.Now(), expiry = common::CertificateExpiry(identity);
-  if (expiry <= now && certificate_expiry_ > now)
-    return absl::InvalidArgumentError(absl::StrCat(
-        "the certificate in '", in.tls_certificate, "' expired at ", absl::FormatTime(expiry, absl::UTCTimeZone()),
-        ", the one in force is good until ", absl::FormatTime(certificate_expiry_, absl::UTCTimeZone())));
-  FULMAR_RETURN_IF_ERROR(common::CheckSuccessor(identity_, identity, OwnHosts(), in.tls_certificate));
+  FULMAR_RETURN_IF_ERROR(
+      common::CheckSuccessor(identity_, identity, OwnHosts(), machine_.clock.Now(), in.tls_certificate));
   FULMAR_RETURN_IF_ERROR(server_->UseIdentity(identity));
   if (own_identity_ != nullptr) {
     FULMAR_RETURN_IF_ERROR(own_identity_->Use(identity));
@@ -445,7 +441,7 @@ absl::Status Process::TakeIdentity(const common::TlsIdentity& identity) {
     own_tls_ = std::move(tls);
   }
   identity_ = identity;
-  ShowExpiry(expiry);
+  ShowExpiry();
   return absl::OkStatus();
 }
 

@@ -186,7 +186,7 @@ class Process {
   void FindZone();
   void SetZone(const std::string& zone);
   // Says until when the certificate is good, on the metrics page, and in the log if it is not.
-  void ShowExpiry(absl::Time expiry);
+  void ShowExpiry();
 
   const Role role_;
   Config& config_;
@@ -203,9 +203,8 @@ class Process {
   std::atomic<bool> leaving_ = false;  // told to end
   std::atomic<bool> is_ready_ = false;
   std::string listening_, advertised_, tls_text_;
-  common::TlsIdentity identity_;                          // that was last taken from the files
-  absl::Time certificate_expiry_ = absl::InfinitePast();  // of the one in force
-  std::unique_ptr<common::IdentityFiles> own_identity_;   // what others are shown; null: they are called in plaintext
+  common::TlsIdentity identity_;                         // the one in force
+  std::unique_ptr<common::IdentityFiles> own_identity_;  // what others are shown; null: they are called in plaintext
   std::shared_ptr<grpc::ChannelCredentials> credentials_;
   std::vector<ReplicaLink*> links_;  // to the other replicas of each log that can have them
   mutable absl::Mutex mutex_;
