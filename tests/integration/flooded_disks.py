@@ -6,7 +6,7 @@ from changing_members import SECONDS, Machines, Peer
 from classic_client import Client
 from classic_port import SUCCESS
 from harness import case, check, until
-from logs_beyond_disks import ServerOnDisk, small_disk
+from small_disks import ServerOnDisk, small_disk
 
 DISK_MIB, BODY = 96, 64 << 10
 FLAGS = [
@@ -38,7 +38,7 @@ def check_flood_gives_way(server, neighbour_mib, *give_up):
 
 
 def check_on_one_server(context, neighbour_mib, *give_up, flags=()):
-    with small_disk(context, mebibytes=DISK_MIB) as disk:
+    with small_disk(context, DISK_MIB) as disk:
         server = ServerOnDisk(context, disk, *FLAGS, *flags).start()
         server.ctl("topic", "create", "t")
         check_flood_gives_way(server, neighbour_mib, *give_up)
@@ -67,7 +67,7 @@ def _(context):
     with contextlib.ExitStack() as disks:
 
         def new_server(_context, *flags, data=None, **options):
-            disk = disks.enter_context(small_disk(context, f"disk-{context.next_number()}", DISK_MIB))
+            disk = disks.enter_context(small_disk(context, DISK_MIB, f"disk-{context.next_number()}"))
             return ServerOnDisk(context, disk, *flags, **options)
 
         cluster = Machines(context, *FLAGS, form=lambda number: Peer(number, new_server))

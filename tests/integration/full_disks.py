@@ -4,15 +4,15 @@ import os
 import pathlib
 import shutil
 import signal
-import subprocess
 
 from classic_client import Client
-from harness import SMALL_SEGMENTS, Server, Skip, case, check, same, until
+from harness import SMALL_SEGMENTS, Server, case, check, same, until
 from replicas import Cluster
+from small_disks import ServerOnDisk, need_mounts, small_disk
 
-DISK = "48m"
+DISK_MIB = 48
 TINY_SEGMENTS = ["--broker.log.segment_bytes=2MiB", "--offset.log.segment_bytes=1MiB"]
-MOUNT = f'mount -t tmpfs -o size={DISK} none "$0" && exec "$@"'
+MOUNT = f'mount -t tmpfs -o size={DISK_MIB}m none "$0" && exec "$@"'
 
 
 def fill(disk):
@@ -23,11 +23,6 @@ def fill(disk):
                 file.write(bytes(free * 4096))
             except OSError:
                 continue
-
-
-def need_mounts():
-    if subprocess.run(["unshare", "--mount", "true"], check=False).returncode:
-        raise Skip("no right to mount")
 
 
 class SmallDiskServer(Server):
@@ -148,60 +143,27 @@ def _(context):
     until(lambda: [one["what"] for one in cluster.registry.cluster()["troubles"]] == [named], 20, "cluster status")
 
 
-def with_mounts_of(process):
-    """What stands before a command that is to see them. Without --root it would leave a chroot."""
-    return ["nsenter", f"--target={process.pid}", "--mount", "--root", "--wd"]
-
-
-class LastingDisk:
-    """A small disk that stays when the servers on it end. A process that sleeps keeps it."""
-
-    def __init__(self, context):
-        self.context, self.path = context, context.dir / "disk"
-        self.path.mkdir()
-        self.process = subprocess.Popen(["unshare", "--mount", "sh", "-c", MOUNT, str(self.path), "sleep", "infinity"])
-        context.servers.append(self)  # which ends it
-        until(lambda: self.seen().joinpath("..").stat().st_dev != self.seen().stat().st_dev, 10, "the disk is mounted")
-
-    def seen(self):
-        return pathlib.Path(f"/proc/{self.process.pid}/root{self.path}")
-
-    def close(self):
-        self.process.kill()
-        self.process.wait()
-
-
-class ServerOn(Server):
-    def __init__(self, disk, *flags):
-        super().__init__(disk.context, *flags, data=disk.path / "data")
-        self.disk = disk
-
-    def command(self):
-        return [*with_mounts_of(self.disk.process), *super().command()]
-
-
 @case("a server that starts on a full disk delivers what it has", gate=True)
 def _(context):
-    need_mounts()
-    disk = LastingDisk(context)
-    server = ServerOn(disk, *SMALL_SEGMENTS, "--broker.progress.flush_interval=0s").start()
-    server.ctl("topic", "create", "t", "--queues", 1)
-    for number in range(6):
-        server.ctl("send", "t", str(number))
-    fill(disk.seen())
+    with small_disk(context, DISK_MIB) as disk:
+        server = ServerOnDisk(context, disk, "--broker.progress.flush_interval=0s").start()
+        server.ctl("topic", "create", "t", "--queues", 1)
+        for number in range(6):
+            server.ctl("send", "t", str(number))
+        fill(disk.seen)
 
-    for start in range(3):
-        server.stop(signal.SIGKILL)
-        fill(disk.seen())
-        server.start()
-        got = [
-            message["body"]
-            for message in server.json("receive", "t", "--group", "g", "--max", 2, "--ack", "--wait", "5s")
-        ]
-        same(got, [str(2 * start), str(2 * start + 1)], f"after start {start}")
+        for start in range(3):
+            server.stop(signal.SIGKILL)
+            fill(disk.seen)
+            server.start()
+            got = [
+                message["body"]
+                for message in server.json("receive", "t", "--group", "g", "--max", 2, "--ack", "--wait", "5s")
+            ]
+            same(got, [str(2 * start), str(2 * start + 1)], f"after start {start}")
 
-    (disk.seen() / "filler").unlink()
-    until(lambda: server.run_ctl("send", "t", "after").returncode == 0, 30, "sends go on by themselves")
+        (disk.seen / "filler").unlink()
+        until(lambda: server.run_ctl("send", "t", "after").returncode == 0, 30, "sends go on by themselves")
 
 
 @case("watermarks: a disk that fills up is warned of, then sends are refused, and consumers go on")

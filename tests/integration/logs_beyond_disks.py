@@ -1,6 +1,5 @@
 """Replicas and restores whose disk holds only a small part of the log, because the rest is in object storage."""
 
-import contextlib
 import os
 import re
 import signal
@@ -8,51 +7,16 @@ import subprocess
 
 from changing_members import Traffic
 from classic_client import Client
-from full_disks import need_mounts, with_mounts_of
-from harness import SMALL_SEGMENTS, Server, case, check, free_address, same, until
+from harness import case, check, free_address, same, until
 from replicas import Cluster, replicas
 from s3_imitations import Bucket
 from s3_servers import storage
+from small_disks import ServerOnDisk, small_disk
 from tier import FLAGS, await_moved
 
 DISK_MIB = 16
 SECONDS = 180  # far more than anything takes: a test machine may be busy
 TIERED = [*FLAGS, "--broker.tier.local_bytes=1MiB", "--broker.disk.warn_bytes=0", "--offset.log.segment_bytes=1MiB"]
-
-
-class SmallDisk:
-    """A mount that outlives the processes that use it. Only they see it."""
-
-    def __init__(self, folder, holder):
-        self.folder = folder
-        self.enter = with_mounts_of(holder)
-        self.seen = f"/proc/{holder.pid}/root{folder}"
-
-    def fulmar(self, context, *arguments, environment):
-        command = [*self.enter, context.bin / "fulmar", *arguments]
-        variables = os.environ | environment
-        return subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False, env=variables)
-
-
-@contextlib.contextmanager
-def small_disk(context, name="disk", mebibytes=DISK_MIB):
-    need_mounts()
-    folder = context.dir / name
-    folder.mkdir()
-    script = f'mount -t tmpfs -o size={mebibytes}m none "$0" && echo mounted && exec cat'
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen(["unshare", "--mount", "sh", "-c", script, folder], text=True, **pipes) as holder:
-        same(holder.stdout.readline(), "mounted\n", "the small disk")
-        yield SmallDisk(folder, holder)
-
-
-class ServerOnDisk(Server):
-    def __init__(self, context, disk, *flags, **options):
-        super().__init__(context, *SMALL_SEGMENTS, *flags, data=disk.folder, **options)
-        self.disk = disk
-
-    def command(self):
-        return [*self.disk.enter, *super().command()]
 
 
 class TieredCluster(Cluster):
@@ -108,7 +72,7 @@ def check_never_full(server):
     "a replica whose log is ten times its disk is replaced under traffic, and its successor serves the oldest messages"
 )
 def _(context):
-    with storage(context) as objects, small_disk(context) as disk:
+    with storage(context) as objects, small_disk(context, DISK_MIB) as disk:
         cluster = TieredCluster(context, objects)
         bodies = fill(cluster.registry, 10 * DISK_MIB)
         await_all_moved(cluster, 10 * DISK_MIB)
@@ -130,7 +94,7 @@ def _(context):
 
 @case("a replica that was away while more than its disk was written catches up")
 def _(context):
-    with storage(context) as objects, small_disk(context) as disk:
+    with storage(context) as objects, small_disk(context, DISK_MIB) as disk:
         cluster = TieredCluster(context, objects)
         bodies = fill(cluster.registry, 1)
         away = cluster.add_broker(disk, objects.environment)
@@ -150,7 +114,7 @@ def _(context):
 
 @case("a new replica that cannot read the bucket gets no vote and says why, and is filled once it can", gate=True)
 def _(context):
-    with Bucket() as objects, small_disk(context) as disk:
+    with Bucket() as objects, small_disk(context, DISK_MIB) as disk:
         cluster = TieredCluster(context, objects)
         bodies = fill(cluster.registry, DISK_MIB + 4)
         await_all_moved(cluster, DISK_MIB + 4)
@@ -172,15 +136,20 @@ def _(context):
 
 
 def check_restore_fits(context, objects, source, bodies, name):
-    with small_disk(context, name) as disk:
-        restore = ("restore", "--from", source, "--data", disk.folder)
-        refused = disk.fulmar(context, *restore, environment=objects.environment)
+    with small_disk(context, DISK_MIB, name) as disk:
+
+        def restore(*flags):
+            command = [*disk.enter, context.bin / "fulmar", "restore", "--from", source, "--data", disk.folder, *flags]
+            variables = os.environ | objects.environment
+            return subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False, env=variables)
+
+        refused = restore()
         needs = re.search(r"needs (\d+) MiB.* nothing was copied.*--tier-location", refused.stderr)
         check(refused.returncode == 1 and needs, refused.stderr)
         check(0 < int(needs[1]) - len(bodies) // 4 < 8, refused.stderr)
         same(os.listdir(disk.seen), [], "what the refusal has left")
 
-        done = disk.fulmar(context, *restore, "--tier-location", "s3://backups/live", environment=objects.environment)
+        done = restore("--tier-location", "s3://backups/live")
         same(done.returncode, 0, done.stderr)
 
         restored = ServerOnDisk(context, disk, *TIERED, environment=objects.environment).start()

@@ -23,10 +23,10 @@ from changing_members import (
 from classic_client import Client
 from classic_consumer import Consumer
 from classic_groups import CONNECTIONS
-from full_disks import need_mounts
 from harness import NO_SECOND_PORT, Server, case, check, free_address, port_of, same, until
 from promise_table.stream_wire import Stream
 from released_programs import released_folder
+from small_disks import need_mounts
 from streams import batch
 
 

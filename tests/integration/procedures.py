@@ -12,9 +12,10 @@ import shutil
 import subprocess
 
 from changing_members import SECONDS, Machines, Peer
-from full_disks import TINY_SEGMENTS, SmallDiskServer, need_mounts
+from full_disks import TINY_SEGMENTS, SmallDiskServer
 from harness import NO_SECOND_PORT, ROOT, SMALL_SEGMENTS, case, check, same, until
 from peers import await_voters, bodies_of
+from small_disks import need_mounts
 
 
 class Procedure:

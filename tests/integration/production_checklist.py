@@ -90,32 +90,31 @@ def _(context):
         same([one["body"] for one in asked.receive("orders", "billing", 1)], ["kept"])
 
 
+def doctor_of_server_with(context, certificate_command):
+    """Starts a server with the certificate that the command makes, and returns what the doctor says of it."""
+    if not (context.dir / "ca.crt").exists():
+        shell(context, certificate_commands()[0])
+    shell(context, certificate_command)
+    files = [f"--server.tls.certificate={context.dir}/tls.crt", f"--server.tls.key={context.dir}/tls.key"]
+    return context.server(*files, "--server.tls.mode=both").run_ctl("--tls", f"--ca={context.dir}/ca.crt", "doctor")
+
+
 @case("production: doctor warns before a certificate expires, and names an expired one as the cause")
 def _(context):
-    authority, for_servers = certificate_commands()
-    shell(context, authority)
-    files = [f"--server.tls.{kind}={context.dir}/tls.{end}" for kind, end in (("certificate", "crt"), ("key", "key"))]
-    doctor = ("--tls", f"--ca={context.dir}/ca.crt", "doctor")
-
-    shell(context, for_servers.replace("-days 365", "-days 1"))
-    said = context.server(*files, "--server.tls.mode=both").ctl(*doctor)
-    check(re.search("warning +the certificate of .* expires at", said), said)
+    _, for_servers = certificate_commands()
+    said = doctor_of_server_with(context, for_servers.replace("-days 365", "-days 1"))
+    check(said.returncode == 0 and re.search("warning +the certificate of .* expires at", said.stdout), said)
 
     request = "openssl req -new -key tls.key -subj /CN=fulmar -addext subjectAltName=IP:127.0.0.1"
-    shell(context, f"{request} | openssl x509 -req -CA ca.crt -CAkey ca.key -copy_extensions copy -days 0 -out tls.crt")
-    said = context.server(*files, "--server.tls.mode=both").run_ctl(*doctor)
+    signing = "openssl x509 -req -CA ca.crt -CAkey ca.key -copy_extensions copy -days 0 -out tls.crt"
+    said = doctor_of_server_with(context, f"{request} | {signing}")
     check(said.returncode == 1 and "certificate has expired at" in said.stdout and "--ca" not in said.stdout, said)
 
 
 @case("production: doctor names a certificate that lacks the address as the cause", gate=True)
 def _(context):
-    authority, for_servers = certificate_commands()
-    shell(context, authority)
-    shell(context, for_servers.replace(",IP:127.0.0.1", ""))
-    files = [f"--server.tls.{kind}={context.dir}/tls.{end}" for kind, end in (("certificate", "crt"), ("key", "key"))]
-
-    said = context.server(*files, "--server.tls.mode=both").run_ctl("--tls", f"--ca={context.dir}/ca.crt", "doctor")
-
+    _, for_servers = certificate_commands()
+    said = doctor_of_server_with(context, for_servers.replace(",IP:127.0.0.1", ""))
     check(said.returncode == 1 and "does not have this address" in said.stdout and "--ca" not in said.stdout, said)
 
 
@@ -124,10 +123,13 @@ def _(context):
     authority, for_servers = certificate_commands()
     with peers_for_production(context) as (cluster, _):
         peer = cluster.all[0]
+        shell(context, authority.replace("authority", "middle").replace("ca.", "middle.") + " -CA ca.crt -CAkey ca.key")
+        from_intermediate = for_servers.replace("ca.", "middle.")
         wrong = {
             "self-signed certificate": for_servers.replace("-CA ca.crt -CAkey ca.key", ""),
             "purpose": for_servers.replace(",clientAuth", ""),
             f"lacks this server's address {peer.host}": for_servers.replace(f"IP:{peer.host},", ""),
+            "unable to get local issuer": from_intermediate,
         }
 
         def refusals():
@@ -138,8 +140,9 @@ def _(context):
             until(lambda why=reason: any(why in one for one in refusals()), SECONDS, f"the status says: {reason}")
             peer.server.ctl("topic", "list")  # It has a new connection, and checks the certificate.
 
-        shell(context, for_servers)
-        until(lambda: not refusals(), SECONDS, "the renewed certificate is in force")
+        shell(context, "cat middle.crt >>tls.crt")
+        until(lambda: not refusals(), SECONDS, "a certificate with its whole chain is in force")
+        peer.server.ctl("topic", "list")
 
         shell(context, f"{authority} && {for_servers}")
         until(lambda: peer.server.run_ctl("topic", "list").returncode == 0, SECONDS, "a new authority is in force")

@@ -18,6 +18,7 @@ import changing_members
 import harness
 import logs_beyond_disks
 from s3_servers import storage
+from small_disks import ServerOnDisk, small_disk
 
 APPLICATION = {"access_key": "application", "secret": "the application's secret"}
 USERS = {
@@ -105,9 +106,9 @@ class FullCluster(MachineCluster):
         if role not in ("standalone", "broker"):
             return harness.Server(context, *flags, role=role, data=data, **options)
         name = f"disk-{context.next_number()}"
-        disk = self.stack.enter_context(logs_beyond_disks.small_disk(context, name, self.disk_mib))
+        disk = self.stack.enter_context(small_disk(context, self.disk_mib, name))
         options["environment"] = self.objects.environment
-        return logs_beyond_disks.ServerOnDisk(context, disk, *flags, role=role, **options)
+        return ServerOnDisk(context, disk, *flags, role=role, **options)
 
     def publish(self):
         """Lets the name lead to the present machines."""
