@@ -7,7 +7,7 @@ from context import check
 
 from . import steps
 from .team import expression
-from .traffic import number_of
+from .traffic import TAGS, number_of
 
 
 def number_in(printed):
@@ -18,6 +18,11 @@ def settle_by_hand(team):
     """While no member runs, it takes four messages and does something else with each."""
     topic = team.random.choice(sorted(team.reads))
     own = ("--group", team.group)
+    unwanted = set(TAGS) - team.reads[topic]
+
+    def clear_the_way():
+        """A guest skips nothing, so the messages that only members would skip hold up those behind them."""
+        team.command("receive", topic, *own, "--tag", expression(unwanted), "--max", 8, "--ack", "--wait", "1s")
 
     def take():
         wish = ("--tag", expression(team.reads[topic]), "--max", 1, "--invisible", "10m", "--wait", "2s")
@@ -25,13 +30,16 @@ def settle_by_hand(team):
 
         def gets_nothing():
             taken.extend(team.command("receive", topic, *own, *wish))
+            if not taken and team.is_ordered and unwanted:
+                clear_the_way()
             return ["receive gets nothing"] * (not taken)
 
         team.wait(gets_nothing)
         return taken[0]
 
     team.scale(0)
-    team.traffic.burst(12, topic, min(team.reads[topic]))
+    for tag in (*sorted(unwanted), min(team.reads[topic])):
+        team.traffic.burst(12, topic, tag)
     with team.site.undisturbed():  # a crash would forget the last deliveries
         acknowledged = take()
         team.command("ack", topic, acknowledged["receiptHandle"], *own)
