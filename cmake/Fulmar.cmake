@@ -8,7 +8,7 @@
 #
 # COLD is for code that no message of a client passes through: the release build hardly optimises it, which saves a quarter of the compiler's time.
 # The server of packages and images is optimised throughout (FULMAR_OPTIMISE_ALL). Tests are COLD unless they say OPTIMISED, as simulations do that run for longer than they compile.
-# EXCEPTIONS is for code that does not compile without them: it catches one, or uses the headers of yaml-cpp, spdlog or Boost. Every executable has them.
+# EXCEPTIONS is for code that does not compile without them: it catches one, or uses the headers of yaml-cpp, spdlog, Boost or RocksDB. Every executable has them.
 # All other code goes without, which saves a sixth. There, a wrong use of a library aborts the process, as an exception would that nobody catches.
 # Includes are written from the root ("services/index/rows/keys.h"). One test executable per module links fastest; its label is `unit` unless
 # said otherwise. The label `core` adds to `unit` for tests that also run under the thread sanitizer: those without gRPC, and those that use nothing of
