@@ -145,8 +145,8 @@ class Bench:
         server, client = cpu_seconds(self.server.metered), children_seconds()
         report = self._run_beside_rival(load, topic) if load.drop else self._run(load, topic)
         client = children_seconds() - client
-        self.server.check_level()
         settle(list(self.server.processes.values()))
+        self.server.check_level()
         return figures_of(report, cpu_seconds(self.server.metered) - server, client) | {
             "deleting": self.server.is_deleting(),
             "p50_ms": report["latency"]["p50"],
