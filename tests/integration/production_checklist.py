@@ -123,26 +123,28 @@ def _(context):
     authority, for_servers = certificate_commands()
     with peers_for_production(context) as (cluster, _):
         peer = cluster.all[0]
-        shell(context, authority.replace("authority", "middle").replace("ca.", "middle.") + " -CA ca.crt -CAkey ca.key")
-        from_intermediate = for_servers.replace("ca.", "middle.")
-        wrong = {
-            "self-signed certificate": for_servers.replace("-CA ca.crt -CAkey ca.key", ""),
-            "purpose": for_servers.replace(",clientAuth", ""),
-            f"lacks this server's address {peer.host}": for_servers.replace(f"IP:{peer.host},", ""),
-            "unable to get local issuer": from_intermediate,
-        }
 
         def refusals():
             return [str(one) for one in cluster.status(peer.server)["troubles"] if "is not in force" in str(one)]
 
-        for reason, command in wrong.items():
+        def check_refused(command, reason):
             shell(context, command)
-            until(lambda why=reason: any(why in one for one in refusals()), SECONDS, f"the status says: {reason}")
+            until(lambda: any(reason in one for one in refusals()), SECONDS, f"the status says: {reason}")
             peer.server.ctl("topic", "list")  # It has a new connection, and checks the certificate.
 
-        shell(context, "cat middle.crt >>tls.crt")
-        until(lambda: not refusals(), SECONDS, "a certificate with its whole chain is in force")
-        peer.server.ctl("topic", "list")
+        def check_taken(command, what):
+            shell(context, command)
+            until(lambda: not refusals(), SECONDS, f"{what} is in force")
+            peer.server.ctl("topic", "list")
+
+        check_refused(for_servers.replace("-CA ca.crt -CAkey ca.key", ""), "self-signed certificate")
+        check_refused(for_servers.replace(",clientAuth", ""), "purpose")
+        check_refused(for_servers.replace(f"IP:{peer.host},", ""), f"lacks this server's address {peer.host}")
+        check_taken(for_servers, "the renewed certificate")
+
+        shell(context, authority.replace("authority", "middle").replace("ca.", "middle.") + " -CA ca.crt -CAkey ca.key")
+        check_refused(for_servers.replace("ca.", "middle."), "unable to get local issuer")
+        check_taken("cat middle.crt >>tls.crt", "a certificate with its whole chain")
 
         shell(context, f"{authority} && {for_servers}")
         until(lambda: peer.server.run_ctl("topic", "list").returncode == 0, SECONDS, "a new authority is in force")
