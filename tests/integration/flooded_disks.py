@@ -1,12 +1,12 @@
 """Giving up the topic that has filled a disk makes room, whatever else is in the log."""
 
-import contextlib
+import functools
 
 from changing_members import SECONDS, Machines, Peer
 from classic_client import Client
 from classic_port import SUCCESS
 from harness import case, check, until
-from small_disks import ServerOnDisk, small_disk
+from small_disks import on_own_disk
 
 DISK_MIB, BODY = 96, 64 << 10
 FLAGS = [
@@ -38,10 +38,9 @@ def check_flood_gives_way(server, neighbour_mib, *give_up):
 
 
 def check_on_one_server(context, neighbour_mib, *give_up, flags=()):
-    with small_disk(context, DISK_MIB) as disk:
-        server = ServerOnDisk(context, disk, *FLAGS, *flags).start()
-        server.ctl("topic", "create", "t")
-        check_flood_gives_way(server, neighbour_mib, *give_up)
+    server = on_own_disk(DISK_MIB, context, *FLAGS, *flags).start()
+    server.ctl("topic", "create", "t")
+    check_flood_gives_way(server, neighbour_mib, *give_up)
 
 
 SHORTEN = ("update", "flood", "--retention-bytes", "1MiB")
@@ -64,11 +63,6 @@ def _(context):
 
 @case("flooded disks: all of three peers get their room back")
 def _(context):
-    with contextlib.ExitStack() as disks:
-
-        def new_server(_context, *flags, data=None, **options):
-            disk = disks.enter_context(small_disk(context, DISK_MIB, f"disk-{context.next_number()}"))
-            return ServerOnDisk(context, disk, *flags, **options)
-
-        cluster = Machines(context, *FLAGS, form=lambda number: Peer(number, new_server))
-        check_flood_gives_way(cluster.registry, 40, *SHORTEN)
+    new_server = functools.partial(on_own_disk, DISK_MIB)
+    cluster = Machines(context, *FLAGS, form=lambda number: Peer(number, new_server))
+    check_flood_gives_way(cluster.registry, 40, *SHORTEN)

@@ -1,76 +1,41 @@
-"""Replicas whose disks are full: each has a small one of its own, which is a mount that only its process sees."""
+"""Replicas whose disks are full. Each has a small one of its own."""
 
-import os
-import pathlib
-import shutil
+import functools
 import signal
 
 from classic_client import Client
-from harness import SMALL_SEGMENTS, Server, case, check, same, until
+from harness import case, check, same, until
 from replicas import Cluster
-from small_disks import ServerOnDisk, need_mounts, small_disk
+from small_disks import on_own_disk
 
-DISK_MIB = 48
 TINY_SEGMENTS = ["--broker.log.segment_bytes=2MiB", "--offset.log.segment_bytes=1MiB"]
-MOUNT = f'mount -t tmpfs -o size={DISK_MIB}m none "$0" && exec "$@"'
-
-
-def fill(disk):
-    """Nothing is left, also of what the server frees meanwhile."""
-    with open(disk / "filler", "ab", buffering=0) as file:  # a buffer would fail again at the close
-        while free := os.statvfs(disk).f_bavail:
-            try:
-                file.write(bytes(free * 4096))
-            except OSError:
-                continue
-
-
-class SmallDiskServer(Server):
-    def command(self):
-        self.data.mkdir(exist_ok=True)
-        return ["unshare", "--mount", "sh", "-c", MOUNT, str(self.data), *super().command()]
-
-    def disk(self):
-        """Its data as the process sees it."""
-        return pathlib.Path(f"/proc/{self.process.pid}/root{self.data}")
-
-    def fill(self):
-        fill(self.disk())
-
-    def leave(self, free):
-        with open(self.disk() / "filler", "ab") as file:
-            file.write(bytes(shutil.disk_usage(self.disk()).free - free))
-
-    def free(self):
-        (self.disk() / "filler").unlink()
+on_small_disk = functools.partial(on_own_disk, 48)
 
 
 class SmallDiskCluster(Cluster):
-    def broker(self, address, *flags):
-        return SmallDiskServer(
-            self.context,
-            *SMALL_SEGMENTS,
-            "--broker.offset_endpoints=" + self.offset_flag,
-            "--broker.registries=" + self.registry.listen,
-            *self.flags,
-            *flags,
-            role="broker",
-            endpoint=address,
-        )
+    """The servers of the role `small` have small disks."""
+
+    def __init__(self, context, *flags, small="broker", **options):
+        self.small = small
+        super().__init__(context, *flags, **options)
+
+    def server(self, role, address, *flags):
+        if role != self.small:
+            return super().server(role, address, *flags)
+        return on_small_disk(self.context, *TINY_SEGMENTS, *flags, role=role, endpoint=address)
 
 
 @case(
     "while two of three replicas have no disk space, sends are refused and consumers go on, and everything names the disks"
 )
 def _(context):
-    need_mounts()
-    cluster = SmallDiskCluster(context, "--broker.log.segment_bytes=2MiB")
+    cluster = SmallDiskCluster(context)
     cluster.ctl("topic", "create", "t", "--queues", 1)
     sent = cluster.send(5, "before")
     leader = cluster.leader()
     full = [place for place in range(3) if place != leader]
     for place in full:
-        cluster.brokers[place].fill()
+        cluster.brokers[place].disk.fill()
     (context.dir / "body").write_bytes(b"x" * 100_000)
 
     def refused():
@@ -119,20 +84,19 @@ def _(context):
     check(server.metric("fulmar_replication_disk_free_bytes{") > 1 << 20, "the leader has space")
 
     for place in full:
-        cluster.brokers[place].free()
+        cluster.brokers[place].disk.free()
     until(lambda: cluster.registry.run_ctl("send", "t", "after").returncode == 0, 30, "sends go on by themselves")
     same(cluster.receive("g", 1), ["after"], "what comes next")
 
 
 @case("a leader whose disk fills up hands over before it must refuse a send, and cluster status names the disk")
 def _(context):
-    need_mounts()
-    cluster = SmallDiskCluster(context, "--broker.log.segment_bytes=2MiB")
+    cluster = SmallDiskCluster(context)
     cluster.ctl("topic", "create", "t", "--queues", 1)
     sent = cluster.send(5, "before")
     old = cluster.leader()
 
-    cluster.brokers[old].fill()
+    cluster.brokers[old].disk.fill()
 
     until(lambda: cluster.leader() != old, 30, "another replica leads")
     (context.dir / "body").write_bytes(b"x" * 500_000)
@@ -145,39 +109,37 @@ def _(context):
 
 @case("a server that starts on a full disk delivers what it has", gate=True)
 def _(context):
-    with small_disk(context, DISK_MIB) as disk:
-        server = ServerOnDisk(context, disk, "--broker.progress.flush_interval=0s").start()
-        server.ctl("topic", "create", "t", "--queues", 1)
-        for number in range(6):
-            server.ctl("send", "t", str(number))
-        fill(disk.seen)
+    server = on_small_disk(context, "--broker.progress.flush_interval=0s").start()
+    server.ctl("topic", "create", "t", "--queues", 1)
+    for number in range(6):
+        server.ctl("send", "t", str(number))
+    server.disk.fill()
 
-        for start in range(3):
-            server.stop(signal.SIGKILL)
-            fill(disk.seen)
-            server.start()
-            got = [
-                message["body"]
-                for message in server.json("receive", "t", "--group", "g", "--max", 2, "--ack", "--wait", "5s")
-            ]
-            same(got, [str(2 * start), str(2 * start + 1)], f"after start {start}")
+    for start in range(3):
+        server.stop(signal.SIGKILL)
+        server.disk.fill()
+        server.start()
+        got = [
+            message["body"]
+            for message in server.json("receive", "t", "--group", "g", "--max", 2, "--ack", "--wait", "5s")
+        ]
+        same(got, [str(2 * start), str(2 * start + 1)], f"after start {start}")
 
-        (disk.seen / "filler").unlink()
-        until(lambda: server.run_ctl("send", "t", "after").returncode == 0, 30, "sends go on by themselves")
+    server.disk.free()
+    until(lambda: server.run_ctl("send", "t", "after").returncode == 0, 30, "sends go on by themselves")
 
 
 @case("watermarks: a disk that fills up is warned of, then sends are refused, and consumers go on")
 def _(context):
-    need_mounts()
     marks = ["--broker.disk.warn_bytes=20MiB", "--broker.disk.refuse_bytes=10MiB"]
-    server = SmallDiskServer(context, *TINY_SEGMENTS, *marks).start()
+    server = on_small_disk(context, *TINY_SEGMENTS, *marks).start()
     server.ctl("send", "t", "first")
     same(server.metric("fulmar_log_space_low"), 0, "the warning, with space")
 
-    server.leave(15 << 20)
+    server.disk.leave(15 << 20)
     until(lambda: server.metric("fulmar_log_space_low") == 1, 20, "the warning")
     server.ctl("send", "t", "second")
-    server.leave(8 << 20)
+    server.disk.leave(8 << 20)
     until(
         lambda: server.metric("fulmar_log_sends_refused") == server.metric("fulmar_replication_disk_full") == 1,
         20,
@@ -186,29 +148,20 @@ def _(context):
 
     check("broker.disk.refuse_bytes" in Client(server).try_send("t", b"refused")[1], "the send is not refused")
     same(len(server.receive("t", "g", 2)), 2, "received")
-    server.free()
+    server.disk.free()
     until(lambda: Client(server).try_send("t", b"third")[0] == 0, 20, "sends go on")
 
 
 @case("watermarks: the log leaves the protected space to others")
 def _(context):
-    need_mounts()
-    server = SmallDiskServer(context, *TINY_SEGMENTS, "--broker.disk.protect_bytes=20MiB").start()
+    server = on_small_disk(context, *TINY_SEGMENTS, "--broker.disk.protect_bytes=20MiB").start()
     client = Client(server)
 
     until(lambda: "no disk space" in client.try_send("t", bytes(500_000))[1], 60, "the disk counts as full")
 
-    free = shutil.disk_usage(server.disk()).free
+    free = server.disk.free_bytes()
     check(18 << 20 < free < 23 << 20, f"{free} bytes are free")  # the index is one of the others
     until(lambda: server.metric("fulmar_log_space_exhausted") == 1, 20, "what the alert needs")
-
-
-class ClusterWithSmallOffsetDisk(Cluster):
-    def server(self, role, address, *flags):
-        kind = SmallDiskServer if role == "offset" else Server
-        return kind(
-            self.context, *SMALL_SEGMENTS, "--offset.log.segment_bytes=1MiB", *flags, role=role, endpoint=address
-        )
 
 
 @case(
@@ -216,13 +169,12 @@ class ClusterWithSmallOffsetDisk(Cluster):
     sanitized=False,  # it creates up to 40,000 groups
 )
 def _(context):
-    need_mounts()
-    cluster = ClusterWithSmallOffsetDisk(context, brokers=1)
+    cluster = SmallDiskCluster(context, small="offset", brokers=1)
     broker, service = cluster.brokers[0], cluster.offsets[0]
     cluster.ctl("topic", "create", "t", "--queues", 1)
     cluster.send(1, "old")
     cluster.receive("g", 1)
-    service.fill()
+    service.disk.fill()
     for batch in range(20):  # until its reserve is used up, too
         groups = context.write(
             "groups.yaml", "groups:\n" + "".join(f"  p{batch}x{number}{'x' * 110}: {{}}\n" for number in range(2000))
@@ -233,7 +185,7 @@ def _(context):
         cluster.registry.run_ctl("--timeout", "1s", "group", "create", f"last-{number}")
     broker.stop()
     broker.start()
-    service.free()
+    service.disk.free()
     until(lambda: cluster.registry.run_ctl("group", "create", "roomy").returncode == 0, 60, "the service has room")
     cluster.send(20, "new")
     cluster.receive("g", 20)

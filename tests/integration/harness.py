@@ -1,4 +1,5 @@
 """Servers on free ports, fulmarctl, and the cases that the other files register."""
+import contextlib
 import dataclasses
 import json
 import os
@@ -188,6 +189,7 @@ class Context:
         self.kept = kept_logs(name)
         self.random = random.Random(f"{seed()}/{name}")
         self.servers = []
+        self.stack = contextlib.ExitStack()  # what must last as long as the servers
         self._number = 0
 
     def next_number(self):
@@ -232,6 +234,7 @@ class Context:
     def close(self, keep):
         for server in self.servers:
             server.close()
+        self.stack.close()
         if keep:
             shutil.rmtree(self.kept, ignore_errors=True)
             self.kept.mkdir(parents=True)

@@ -12,10 +12,9 @@ import shutil
 import subprocess
 
 from changing_members import SECONDS, Machines, Peer
-from full_disks import TINY_SEGMENTS, SmallDiskServer
+from full_disks import TINY_SEGMENTS, on_small_disk
 from harness import NO_SECOND_PORT, ROOT, SMALL_SEGMENTS, case, check, same, until
 from peers import await_voters, bodies_of
-from small_disks import need_mounts
 
 
 class Procedure:
@@ -211,9 +210,8 @@ def _(context):
 
 @case("procedures: full disks get room as the manual says")
 def _(context):
-    need_mounts()
     flags = (*TINY_SEGMENTS, "--broker.retention.check_interval=1s")
-    cluster = Machines(context, *flags, form=functools.partial(Peer, new_server=SmallDiskServer))
+    cluster = Machines(context, *flags, form=functools.partial(Peer, new_server=on_small_disk))
     cluster.registry.ctl("topic", "create", "orders")
     send = ("--timeout", "5s", "send", "orders", "--file", context.write("body", "x" * 500_000))
     until(lambda: "disk" in cluster.registry.run_ctl(*send).stderr, 2 * SECONDS, "a send is refused")

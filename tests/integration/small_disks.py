@@ -2,6 +2,7 @@
 
 import contextlib
 import pathlib
+import shutil
 import subprocess
 
 from harness import SMALL_SEGMENTS, Server, Skip, same
@@ -18,6 +19,23 @@ class SmallDisk:
         # This stands before a command that is to see the disk. Without --root it would leave a chroot.
         self.enter = ["nsenter", f"--target={holder.pid}", "--mount", "--root", "--wd"]
         self.seen = pathlib.Path(f"/proc/{holder.pid}/root{folder}")
+
+    def free_bytes(self):
+        return shutil.disk_usage(self.seen).free
+
+    def fill(self):
+        """Nothing is left, also of what the server frees meanwhile."""
+        with open(self.seen / "filler", "ab", buffering=0) as file:  # a buffer would fail again at the close
+            while free := self.free_bytes():
+                with contextlib.suppress(OSError):
+                    file.write(bytes(free))
+
+    def leave(self, free):
+        with open(self.seen / "filler", "ab") as file:
+            file.write(bytes(self.free_bytes() - free))
+
+    def free(self):
+        (self.seen / "filler").unlink()
 
 
 @contextlib.contextmanager
@@ -39,3 +57,9 @@ class ServerOnDisk(Server):
 
     def command(self):
         return [*self.disk.enter, *super().command()]
+
+
+def on_own_disk(mebibytes, context, *flags, data=None, **options):
+    """Takes the arguments of `Server` after the size. The new disk takes the place of `data`, until the case ends."""
+    disk = context.stack.enter_context(small_disk(context, mebibytes, f"disk-{context.next_number()}"))
+    return ServerOnDisk(context, disk, *flags, **options)

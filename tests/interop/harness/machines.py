@@ -18,7 +18,7 @@ import changing_members
 import harness
 import logs_beyond_disks
 from s3_servers import storage
-from small_disks import ServerOnDisk, small_disk
+from small_disks import on_own_disk
 
 APPLICATION = {"access_key": "application", "secret": "the application's secret"}
 USERS = {
@@ -105,10 +105,8 @@ class FullCluster(MachineCluster):
     def new_server(self, context, *flags, role="standalone", data=None, **options):
         if role not in ("standalone", "broker"):
             return harness.Server(context, *flags, role=role, data=data, **options)
-        name = f"disk-{context.next_number()}"
-        disk = self.stack.enter_context(small_disk(context, self.disk_mib, name))
         options["environment"] = self.objects.environment
-        return ServerOnDisk(context, disk, *flags, role=role, **options)
+        return on_own_disk(self.disk_mib, context, *flags, role=role, **options)
 
     def publish(self):
         """Lets the name lead to the present machines."""
