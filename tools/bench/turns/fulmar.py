@@ -78,8 +78,9 @@ class Fulmar:
         for process in reversed(self.processes.values()):
             process.stop()
 
-    def check_level(self) -> None:
-        """A replica that has not kept up has not spent its CPU time either."""
+    def finish_turn(self) -> None:
+        """Lets the servers come to rest. Fails if a replica is still behind, because it has not spent its CPU time."""
+        settle(list(self.processes.values()))
         lag = max((one["lag"] for one in self._replicas()), default=0) if len(self.brokers) > 1 else 0
         if lag > MOST_LAG:
             raise Failure(f"a replica of {self.name} has ended {lag:,} entries behind")
@@ -145,8 +146,7 @@ class Bench:
         server, client = cpu_seconds(self.server.metered), children_seconds()
         report = self._run_beside_rival(load, topic) if load.drop else self._run(load, topic)
         client = children_seconds() - client
-        settle(list(self.server.processes.values()))
-        self.server.check_level()
+        self.server.finish_turn()
         return figures_of(report, cpu_seconds(self.server.metered) - server, client) | {
             "deleting": self.server.is_deleting(),
             "p50_ms": report["latency"]["p50"],
