@@ -123,8 +123,6 @@ def run_planted(options, logs):
         if found:
             break
     text = ", ".join(f"{len(outcome.check.violations[kind])} {kind}" for kind in sorted(found)) if found else outcome.problem or "it found nothing"
-    if not found and re.search(r"\.seg is damaged at byte \d+", text):
-        found, text = {"refused"}, "the server found the gap itself and did not start"
     if not found:
         raise AssertionError(text)
     for folder in logs.glob("planted-*"):

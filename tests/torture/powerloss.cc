@@ -179,11 +179,12 @@ class PowerLoss {
     if (late_ms_ > 0 && inode->is_segment && inode->pending.size() <= kLateMaxPages && inode->pending.count(0) == 0) {
       // The bug: an answer before the disk has it. One late sync at a time: each takes along all that was answered meanwhile.
       if (!syncing_late_.insert(inode->key).second) return 0;
-      std::thread([this, fd, inode, key = inode->key, own = dup(fd)] {
+      std::thread([this, key = inode->key, own = dup(fd)] {
         std::this_thread::sleep_for(std::chrono::duration<double, std::milli>(late_ms_));
         std::lock_guard late(mutex_);
         syncing_late_.erase(key);
-        if (Of(fd) == inode) Forward(own, *inode);
+        // The server may have closed the segment meanwhile.
+        if (const auto found = inodes_.find(key); found != inodes_.end()) Forward(own, *found->second);
         RealClose(own);
       }).detach();
       return 0;

@@ -53,7 +53,8 @@ def config(plan, rng):
     return {"broker": {"log": {"segment_bytes": f"{megabytes}MiB", "cache_bytes": "1MiB"},
                        "receive": {"min_invisible_duration": "1s"},
                        "progress": {"flush_interval": f"{plan.flush_interval_ms}ms"},
-                       "index": {"memtable_bytes": "1MiB"}},
+                       # So it does if its index has stored what the log has lost.
+                       "index": {"memtable_bytes": "256MiB" if plan.late_sync_ms else "1MiB"}},
             "offset": {"log": {"segment_bytes": "16MiB" if plan.late_sync_ms else "1MiB"}}}
 
 
