@@ -64,7 +64,7 @@ export async function unpack(packed: Bytes): Promise<Bytes | undefined> {
     .getReader();
   const parts: Bytes[] = [];
   try {
-    for (let size = 0; size <= MAX_UNPACKED_BYTES; ) {
+    for (let size = 0; size <= MAX_UNPACKED_BYTES;) {
       const { value } = await reader.read();
       if (!value) return new Uint8Array(await new Blob(parts).arrayBuffer());
       parts.push(value);
