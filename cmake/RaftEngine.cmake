@@ -2,12 +2,12 @@
 #
 #   fulmar_raft_engine   link this to use services/log/raft/raft_core.h's C ABI (only fulmar_log does)
 #
-# and registers the crate's own tests as `raft_engine_crate_test`. Needs cargo and rustc 1.78 or newer on PATH (Debian's
+# and registers the crate's own tests as `raft_engine_crate_test`. Needs cargo and rustc 1.85 or newer on PATH (Debian's
 # cargo-web is one), and crates.io for the first build.
 include_guard(GLOBAL)
 include(Rust)
 
-set(FULMAR_RAFT_ENGINE_RUST_MIN 1.78)
+set(FULMAR_RAFT_ENGINE_RUST_MIN 1.85)
 find_program(FULMAR_RUSTC rustc)
 if(FULMAR_RUSTC)
   execute_process(COMMAND ${FULMAR_RUSTC} --version OUTPUT_VARIABLE rustc_says ERROR_QUIET)

@@ -162,7 +162,7 @@ def lint_rust(files):
             places = [str((manifest.parent / span["file_name"]).relative_to(ROOT)) for span in message.get("spans", [])]
             if set(places) & set(files):
                 complaints.append(message["rendered"])
-    return "\n".join(complaints) or run(["rustfmt", "--check", "--edition", "2021", *files])
+    return "\n".join(complaints) or run(["rustfmt", "--check", "--edition", "2024", *files])
 
 
 def check(fix, passed):

@@ -7,7 +7,7 @@
 //!
 //! All functions: `node` comes from `fre_open` and was not closed; no two threads use it at once; every other pointer is
 //! valid for what the header says, arrays for their length.
-#![allow(clippy::missing_safety_doc)]
+#![allow(clippy::missing_safety_doc, unsafe_op_in_unsafe_fn)]
 
 use std::any::Any;
 use std::ffi::{c_char, CStr};
@@ -125,7 +125,7 @@ unsafe fn write_text(text: &str, to: *mut c_char, capacity: usize) {
     debug_assert!(CStr::from_ptr(to).to_bytes().len() <= count);
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_open(
     options: *const FreOptions,
     stored: *const FreStored,
@@ -151,7 +151,7 @@ pub unsafe extern "C" fn fre_open(
     fail.code as i32
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_close(node: *mut FreNode) {
     if !node.is_null() {
         // A destructor that panics has nobody to tell.
@@ -159,12 +159,12 @@ pub unsafe extern "C" fn fre_close(node: *mut FreNode) {
     }
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_error(node: *const FreNode) -> FreBytes {
     FreBytes::of((*node).error.as_bytes())
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_tick(node: *mut FreNode) -> i32 {
     guard(node, |node| {
         node.engine.tick();
@@ -172,12 +172,12 @@ pub unsafe extern "C" fn fre_tick(node: *mut FreNode) -> i32 {
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_campaign(node: *mut FreNode) -> i32 {
     guard(node, |node| node.engine.campaign())
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_propose(node: *mut FreNode, handle: Handle, index: *mut u64, term: *mut u64) -> i32 {
     guard(node, |node| {
         (*index, *term) = node.engine.propose(handle)?;
@@ -185,7 +185,7 @@ pub unsafe extern "C" fn fre_propose(node: *mut FreNode, handle: Handle, index: 
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_propose_conf_change(
     node: *mut FreNode,
     change: *const FreConfChange,
@@ -209,7 +209,7 @@ pub unsafe extern "C" fn fre_propose_conf_change(
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_apply_conf_change(node: *mut FreNode, change: FreBytes, result: *mut FreConfState) -> i32 {
     guard(node, |node| {
         node.engine.apply_conf_change(change.get())?;
@@ -219,7 +219,7 @@ pub unsafe extern "C" fn fre_apply_conf_change(node: *mut FreNode, change: FreBy
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_decode_conf_change(
     node: *mut FreNode,
     change: FreBytes,
@@ -250,12 +250,12 @@ pub unsafe extern "C" fn fre_decode_conf_change(
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_step(node: *mut FreNode, message: FreBytes) -> i32 {
     guard(node, |node| node.engine.step(message.get(), None))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_step_with_payloads(
     node: *mut FreNode,
     message: FreBytes,
@@ -265,7 +265,7 @@ pub unsafe extern "C" fn fre_step_with_payloads(
     guard(node, |node| node.engine.step(message.get(), Some(slice(payloads, size))))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_has_ready(node: *mut FreNode, has_ready: *mut u32) -> i32 {
     guard(node, |node| {
         *has_ready = node.engine.has_ready().into();
@@ -273,7 +273,7 @@ pub unsafe extern "C" fn fre_has_ready(node: *mut FreNode, has_ready: *mut u32) 
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_take_ready(node: *mut FreNode, ready: *mut FreReady) -> i32 {
     guard(node, |node| {
         let taken = node.engine.take_ready();
@@ -282,42 +282,42 @@ pub unsafe extern "C" fn fre_take_ready(node: *mut FreNode, ready: *mut FreReady
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_on_persist_ready(node: *mut FreNode, number: u64) -> i32 {
     guard(node, |node| node.engine.on_persist_ready(number))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_advance_applied(node: *mut FreNode, index: u64) -> i32 {
     guard(node, |node| node.engine.advance_applied(index))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_transfer_leader(node: *mut FreNode, to: u64) -> i32 {
     guard(node, |node| node.engine.transfer_leader(to))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_read_index(node: *mut FreNode, context: FreBytes) -> i32 {
     guard(node, |node| node.engine.read_index(context.get()))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_compact(node: *mut FreNode, index: u64) -> i32 {
     guard(node, |node| node.engine.compact(index))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_forget(node: *mut FreNode, index: u64) -> i32 {
     guard(node, |node| node.engine.forget(index))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_begin_behind(node: *mut FreNode, index: u64, term: u64) -> i32 {
     guard(node, |node| node.engine.begin_behind(index, term))
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_set_at_hand_from(node: *mut FreNode, index: u64) -> i32 {
     guard(node, |node| {
         node.engine.set_at_hand_from(index);
@@ -325,7 +325,7 @@ pub unsafe extern "C" fn fre_set_at_hand_from(node: *mut FreNode, index: u64) ->
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_provide_entries(
     node: *mut FreNode,
     first: u64,
@@ -344,7 +344,7 @@ pub unsafe extern "C" fn fre_provide_entries(
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_provide_snapshot(
     node: *mut FreNode,
     index: u64,
@@ -356,7 +356,7 @@ pub unsafe extern "C" fn fre_provide_snapshot(
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_report_unreachable(node: *mut FreNode, peer: u64) -> i32 {
     guard(node, |node| {
         node.engine.report_unreachable(peer);
@@ -364,7 +364,7 @@ pub unsafe extern "C" fn fre_report_unreachable(node: *mut FreNode, peer: u64) -
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_report_snapshot(node: *mut FreNode, peer: u64, delivered: u32) -> i32 {
     guard(node, |node| {
         node.engine.report_snapshot(peer, delivered != 0);
@@ -372,7 +372,7 @@ pub unsafe extern "C" fn fre_report_snapshot(node: *mut FreNode, peer: u64, deli
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_status(node: *mut FreNode, status: *mut FreStatus) -> i32 {
     guard(node, |node| {
         let raft = &node.engine.node().raft;
@@ -392,7 +392,7 @@ pub unsafe extern "C" fn fre_status(node: *mut FreNode, status: *mut FreStatus) 
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_term(node: *mut FreNode, index: u64, term: *mut u64) -> i32 {
     guard(node, |node| match node.engine.mirror().term_of(index) {
         Some(found) => {
@@ -403,7 +403,7 @@ pub unsafe extern "C" fn fre_term(node: *mut FreNode, index: u64, term: *mut u64
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_peers(node: *mut FreNode, peers: *mut *const FrePeer, size: *mut usize) -> i32 {
     guard(node, |node| {
         node.output.peers = node
@@ -431,7 +431,7 @@ pub unsafe extern "C" fn fre_peers(node: *mut FreNode, peers: *mut *const FrePee
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_conf_state(node: *mut FreNode, conf_state: *mut FreConfState) -> i32 {
     guard(node, |node| {
         node.output.conf_state = node.engine.conf_state();
@@ -440,7 +440,7 @@ pub unsafe extern "C" fn fre_conf_state(node: *mut FreNode, conf_state: *mut Fre
     })
 }
 
-#[no_mangle]
+#[unsafe(no_mangle)]
 pub unsafe extern "C" fn fre_take_log_lines(
     node: *mut FreNode,
     lines: *mut *const FreLogLine,

@@ -26,7 +26,7 @@ impl FreBytes {
     }
 
     pub(crate) unsafe fn get<'a>(self) -> &'a [u8] {
-        slice(self.data, self.size)
+        unsafe { slice(self.data, self.size) }
     }
 }
 
@@ -269,8 +269,10 @@ const _: () = {
 };
 
 pub(crate) unsafe fn slice<'a, T>(data: *const T, size: usize) -> &'a [T] {
-    match size {
-        0 => &[],
-        _ => std::slice::from_raw_parts(data, size),
+    unsafe {
+        match size {
+            0 => &[],
+            _ => std::slice::from_raw_parts(data, size),
+        }
     }
 }
