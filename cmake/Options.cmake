@@ -11,9 +11,10 @@ set(FULMAR_SANITIZE "" CACHE STRING "Sanitizers for -fsanitize=, for example add
 # Most of a compiler's time goes into headers and the templates in them: files of one target are compiled together, some at a time.
 option(FULMAR_UNITY "Compile the files of a target in batches (fulmar_batches)" ON)
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # there are none, and the scan would read every file twice
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
@@ -61,9 +62,12 @@ endif()
 list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER env GLIBC_TUNABLES=glibc.malloc.hugetlb=1)
 
 # From version 18 on, clang names some templates otherwise than gcc, which has built the system's libraries. Abseil's Cord(std::string&&) is one.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 18)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   add_compile_options(-fclang-abi-compat=17)
 endif()
+
+# Debian's Abseil includes <ciso646>, which makes newer standard libraries print a #warning.
+add_compile_options(-Wno-cpp)
 
 # On arm64, `char` would be unsigned. All tests run with a signed one, as on x86-64.
 if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")

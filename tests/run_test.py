@@ -62,9 +62,11 @@ def records_of_pytest(*options, part=PART):
     with tempfile.TemporaryDirectory() as root, contextlib.redirect_stdout(io.StringIO()):
         folder, page = pathlib.Path(root, "tests", "part"), pathlib.Path(root, "docs", "limits.md")
         folder.mkdir(parents=True)
-        for path in (*report.ROOT.glob("tests/*.py"), report.ROOT / "tests/pytest.ini"):
+        for path in (*report.ROOT.glob("tests/*.py"), *report.ROOT.glob("tests/*pytest*")):
             shutil.copy(path, folder.parent)
         (folder / "conftest.py").write_text(part)
+        pathlib.Path(root, "build").mkdir()
+        pathlib.Path(root, "build", "tools").symlink_to(report.ROOT / "build" / "tools")
         page.parent.mkdir()
         page.write_text(f"### {LIMIT}\n")
         return run.run(

@@ -19,9 +19,9 @@ AGENTS = pathlib.Path(__file__).resolve().parent.parent / "agents"
 JAVA_CLIENT = "rocketmq-client-java-"
 # Inlining and debug information take a third of the compiler's time. Programs that are built alike share what it has compiled.
 GO_FLAGS = ["-trimpath", "-gcflags=all=-l -dwarf=false"]
-# The Go client's module asks for 1.24; an older Go fetches this one, see go_command().
-GO_WANTED = (1, 24)
-GO_TOOLCHAIN = "go1.24.9"
+# What the agents' modules ask for. An older Go fetches this toolchain; see go_command().
+GO_WANTED = (1, 27)
+GO_TOOLCHAIN = "go1.27.5"
 MAVEN_COPY = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
 MAVEN = threading.Lock()  # two of them would write the same files of its repository
 # Maven and javac end within seconds, before the JVM's second compiler has paid for itself.

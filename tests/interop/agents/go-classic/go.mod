@@ -1,6 +1,6 @@
 module fulmar/interop/classic-agent
 
-go 1.24.0
+go 1.27.0
 
 require github.com/apache/rocketmq-client-go/v2 v2.1.2
 

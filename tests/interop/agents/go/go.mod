@@ -1,6 +1,6 @@
 module fulmar/interop/agent
 
-go 1.24.0
+go 1.27.0
 
 require github.com/apache/rocketmq-clients/golang/v5 v5.1.4
 
