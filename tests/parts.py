@@ -34,8 +34,8 @@ FOR_INTEROP = [*SERVER, "client_agent", "fulmar_failing_sync", "fulmar_shifted_c
 FOR_TORTURE = [*FOR_INTEROP, "fulmar-torture", "fulmar_powerloss"]
 LANGUAGES = ["java", "go", "node", "python", "faults"]
 INSTALL_CLIENTS = ["tests/interop/run", "--install-only"]
-BUILD_OLDER = [["tools/build-released", commit] for commit in promises.RELEASED[1:]]
-UPGRADE_FROM = ["--previous-commit", promises.RELEASED[-1]]
+BUILD_OLDER = [["tools/build-released", commit] for commit in promises.OLDER[1:]]
+UPGRADE_FROM = ["--previous-commit", promises.OLDER[-1]]
 
 CHECKS = Part("checks", "layers, protocol tables, new files", 3600, {"dev": ["fulmar_generated"]}, ["lint", "node"])
 UNIT = Part("unit", "tests beside the code, ASan + UBSan", 4800, {"dev": ["fulmar_unit_tests"]}, ["fuzz"])

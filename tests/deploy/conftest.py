@@ -54,7 +54,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add(
         "--previous",
         type=lambda text: pathlib.Path(text).resolve(),
-        help="folder of the last release's programs, for --cluster; default: tools/build-released makes them",
+        help="folder of the older release's programs, for --cluster; default: tools/build-released makes them",
     )
 
 

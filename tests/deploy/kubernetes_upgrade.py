@@ -1,4 +1,4 @@
-"""The last released chart and programs are upgraded to today's, in the cluster of kubernetes.py."""
+"""The last chart and programs with an older format are upgraded to today's, in the cluster of kubernetes.py."""
 
 import pathlib
 import shutil
@@ -7,7 +7,7 @@ import kubernetes as cluster
 import promises
 from containers import ROOT, run, wait_until
 
-COMMIT = promises.RELEASED[-1]
+COMMIT = promises.OLDER[-1]
 TAG = "previous"
 WAIT = ["--wait", "--wait-for-jobs", "--timeout", f"{cluster.READY_SECONDS}s"]
 

@@ -5,6 +5,7 @@ import functools
 import importlib
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -20,7 +21,7 @@ from harness import LOGS, ROOT, SANITIZED
 from report import Case, Record
 
 for module in sorted((ROOT / "tests/integration").glob("*.py")):  # importing a module registers its cases
-    if module.name != "conftest.py" and "@case(" in module.read_text(encoding="utf-8"):
+    if re.search(r"(?m)^ *@?case\(", module.read_text(encoding="utf-8")):
         importlib.import_module(module.stem)
 
 SHARDS = 3  # of the Google Test program, side by side: mostly they wait

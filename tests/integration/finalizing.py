@@ -4,7 +4,8 @@ import shutil
 
 from harness import SMALL_SEGMENTS, case, check, same, until
 from index_formats import AnyVersion, AnyVersions, Messages, older_program
-from released import KEEP, NEWEST_FORMAT, unpack
+from promises import NEWEST_FORMAT
+from released import KEEP, unpack
 from replicas import FILL_SECONDS
 
 CONFLICT = 4

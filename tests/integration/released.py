@@ -1,21 +1,21 @@
 """What released versions stored opens, and what they offered is still there. released/README.md says what the data holds."""
 
 import collections
-import datetime
 import functools
 import json
 import pathlib
 import re
 import subprocess
+import time
 
 import promises
 from harness import case, check, same
+from promises import NEWEST_FORMAT
 from wrong_clocks import Clock
 
 RELEASED = pathlib.Path(__file__).resolve().parent / "released"
 # Messages older than retention allows would go at the first look.
 KEEP = ["--broker.retention.time=876000h", "--broker.log.segment_bytes=4MiB", "--offset.log.segment_bytes=4MiB"]
-NEWEST_FORMAT = 4
 
 
 def unpack(context, version):
@@ -45,33 +45,35 @@ def check_subscriptions(server):
     same(bodies(server.receive("t-subs", "g-settled", 1)), ["sub 2"])
 
 
-def check_channels_and_filters(server):
+def check_channels_and_filters(server, format_version):
     read = ("receive", "t-lite", "--group", "g-lite", "--channel", "ch0", "--max", 8, "--ack", "--wait", "5s")
     same(bodies(server.json(*read) + server.json(*read[:-1], "1s")), ["lite 4", "lite 6"])
-    same(server.json("topic", "describe", "t-lite")["offsetsCountIn"], "queue")
+    same(server.json("topic", "describe", "t-lite")["offsetsCountIn"], "queue" if format_version == 3 else "channel")
     [subscription] = server.json("subscription", "list", "--group", "g-filter")
     same([one["expression"] for one in subscription["filters"] if one["declared"]], ["t2"], "declared filters")
 
 
-def is_since(version, first):
-    return promises.RELEASED.index(version) >= promises.RELEASED.index(first)
+def since(first):
+    """This release, and all later ones."""
+    commits = list(promises.RELEASED)
+    return commits[commits.index(first) :]
 
 
 def data_opens(version, finalized, context):
     data = unpack(context, version)
     server = context.server(*KEEP, data=data)
-    same(server.cluster()["formatVersion"], 1 + is_since(version, "3762089") + is_since(version, "b80f9d7"))
+    same(server.cluster()["formatVersion"], promises.RELEASED[version])
     if finalized:
         same(server.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": True})
 
     types = {topic["name"]: topic["type"] for topic in server.json("topic", "list")}
-    if is_since(version, "b80f9d7"):
-        check_channels_and_filters(server)
+    if version in since("b80f9d7"):
+        check_channels_and_filters(server, promises.RELEASED[version])
         del types["t-lite"]
-    if is_since(version, "3762089"):
+    if version in since("3762089"):
         check_subscriptions(server)
         types = {name: kind for name, kind in types.items() if not re.search("t-subs|g-settled", name)}
-    if is_since(version, "af129d0"):
+    if version in since("af129d0"):
         check_notes(server)
         types = {name: kind for name, kind in types.items() if not re.search("t-notes|g-again|g-orphan|t-again", name)}
     dead = types.pop("%DLQ%g-dead")
@@ -169,11 +171,10 @@ def _(context):
     check_subscriptions(server)
 
 
-@case("a topic that b80f9d7 has deleted comes back with its progress", gate=True)
-def _(context):
-    a_day_later = datetime.datetime(2027, 1, 4, tzinfo=datetime.UTC) - datetime.datetime.now(datetime.UTC)
-    clock = Clock(context, int(a_day_later.total_seconds()))
-    data = unpack(context, "b80f9d7")
+def deleted_topic_comes_back(version, context):
+    data = unpack(context, version)
+    a_day_later = (data / "handle.json").stat().st_mtime + 24 * 3600
+    clock = Clock(context, int(a_day_later - time.time()))
     server = context.server(*KEEP, "--definitions.keep_deleted=8760h", data=data, environment=clock.environment)
     server.ctl("topic", "undelete", "t-kept")
     same(len(server.receive("t-kept", "g-kept", 3)), 3)
@@ -202,9 +203,14 @@ def everything_is_offered(version, context):
 
 for commit in promises.RELEASED:
     case(f"the data of {commit} opens with everything in it", gate=True)(functools.partial(data_opens, commit, False))
-    case(f"the data of {commit} has everything after finalising", gate=commit == promises.RELEASED[-1])(
-        functools.partial(data_opens, commit, True)
-    )
     case(f"every key, command and flag of {commit} is still there", gate=True)(
         functools.partial(everything_is_offered, commit)
+    )
+for commit in promises.OLDER:
+    case(f"the data of {commit} has everything after finalising", gate=commit == promises.OLDER[-1])(
+        functools.partial(data_opens, commit, True)
+    )
+for commit in since("b80f9d7"):
+    case(f"a topic that {commit} has deleted comes back with its progress", gate=True)(
+        functools.partial(deleted_topic_comes_back, commit)
     )

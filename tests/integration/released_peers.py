@@ -1,10 +1,12 @@
-"""The three peers and the backup that version 0.3.0 has stored (released/README.md) open, and learn who they are."""
+"""The three peers and the backup that releases since 0.3.0 have stored (released/README.md) open, and know who they are."""
 
+import functools
 import json
 
 from changing_members import SECONDS, Peer
 from harness import case, check, same, until
-from released import KEEP, NEWEST_FORMAT, bodies, unpack
+from promises import NEWEST_FORMAT
+from released import KEEP, bodies, since, unpack
 
 
 def history_in(target):
@@ -12,9 +14,8 @@ def history_in(target):
     return {name: copy.get("history") for name, copy in json.loads(newest.read_text())["logs"].items()}
 
 
-@case("released peers: the three of b80f9d7 serve, and keep their cluster when they are finalised", gate=True)
-def _(context):
-    folders = unpack(context, "b80f9d7") / "peers"
+def peers_serve(commit, context):
+    folders = unpack(context, commit) / "peers"
     cluster = int((folders / "4/offset/log/members").read_text().split()[1])
     peers = [Peer(number) for number in (1, 2, 4)]
     for peer in peers:
@@ -34,9 +35,8 @@ def _(context):
     until(lambda: clusters() == {cluster}, SECONDS, "both logs have stored the cluster")
 
 
-@case("released peers: a restore of the backup of b80f9d7 has everything, and each later one names its parent")
-def _(context):
-    context.fulmar("restore", "--from", unpack(context, "b80f9d7") / "backup", "--data", "first")
+def backup_is_restored(commit, context):
+    context.fulmar("restore", "--from", unpack(context, commit) / "backup", "--data", "first")
     server = context.server(*KEEP, data=context.dir / "first")
     server.ctl("cluster", "finalize")
     same(len(set(bodies(server.receive("t-normal", "g-new", 40)))), 40, "messages")
@@ -51,3 +51,12 @@ def _(context):
     for log, parent in parents.items():
         same(children[log]["parent"], parent["id"], f"the parent of {log}")
         check(children[log]["id"] != parent["id"], f"{log} has kept its history")
+
+
+for commit in since("b80f9d7"):
+    case(f"released peers: the three of {commit} serve, and keep their cluster when they are finalised", gate=True)(
+        functools.partial(peers_serve, commit)
+    )
+    case(f"released peers: a restore of the backup of {commit} has everything, and each later one names its parent")(
+        functools.partial(backup_is_restored, commit)
+    )
