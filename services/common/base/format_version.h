@@ -17,7 +17,8 @@ inline constexpr uint32_t kFormatWithKindsOfReaders = 4;
 inline constexpr uint32_t kFormatWithChannelRuns = kFormatWithKindsOfReaders;  // and with numbers in channels
 inline constexpr uint32_t kFormatWithIdentities = kFormatWithKindsOfReaders;   // rosters and sightings
 inline constexpr uint32_t kFormatWithDrains = kFormatWithKindsOfReaders;
-inline constexpr uint32_t kNewestFormatVersion = kFormatWithKindsOfReaders;
+inline constexpr uint32_t kFormatWithSafeDefaults = 5;  // and with all else that version 0.5.0 adds
+inline constexpr uint32_t kNewestFormatVersion = kFormatWithSafeDefaults;
 
 // Programs and logs from before format versions say 0.
 inline uint32_t FormatVersionOf(uint32_t said) { return std::max(said, kFirstFormatVersion); }

@@ -289,7 +289,7 @@ FULMAR_OPTIONS(BrokerOptions, "broker", "replica log receive delay quota client 
 
 #define OFFSET_OPTIONS(OPTION)                                                                                                  \
   REPLICA_OPTIONS(OPTION, "the offset service")                                                                                 \
-  OPTION(int32_t, first_format_version, 0, Between(0, 4), kRestart,                                                             \
+  OPTION(int32_t, first_format_version, 0, Between(0, 5), kRestart,                                                             \
          "Format version of a new cluster; 0: the newest. With less, older programs can open it until it is finalised.")        \
   OPTION(int64_t, log_segment_bytes, 64_MiB, Between(1_MiB, 2048_MiB), kRestart,                                                \
          "Size at which the log starts a new segment file.")                                                                    \
