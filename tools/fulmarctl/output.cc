@@ -48,17 +48,6 @@ std::string Table(const std::vector<std::string>& headings, const std::vector<st
   return out;
 }
 
-std::string BytesText(uint64_t bytes) {
-  static constexpr const char* kUnits[] = {"B", "KiB", "MiB", "GiB", "TiB"};
-  double value = static_cast<double>(bytes);
-  size_t unit = 0;
-  while (value >= 1024 && unit + 1 < std::size(kUnits)) {
-    value /= 1024;
-    ++unit;
-  }
-  return unit == 0 ? absl::StrCat(bytes, " B") : absl::StrFormat("%.1f %s", value, kUnits[unit]);
-}
-
 std::string AgeText(absl::Duration age) {
   if (age < absl::ZeroDuration()) age = absl::ZeroDuration();
   if (age < absl::Seconds(1)) return absl::StrCat(absl::ToInt64Milliseconds(age), "ms");

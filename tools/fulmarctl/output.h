@@ -7,13 +7,14 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "services/common/encoding/bytes_text.h"
 
 namespace fulmar::ctl {
 
 // Rows under upper-case headings, columns as wide as their widest cell; numbers are the caller's text.
 std::string Table(const std::vector<std::string>& headings, const std::vector<std::vector<std::string>>& rows);
 
-std::string BytesText(uint64_t bytes);            // "1.5 MiB"
+using common::BytesText;
 std::string AgeText(absl::Duration age);          // "3m 12s"
 std::string TimeText(absl::Time time);            // RFC 3339, UTC, milliseconds
 
