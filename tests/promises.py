@@ -9,7 +9,7 @@ CLASSIC = ["java-classic", "java-classic-4", "go-classic"]
 LAST_RELEASE = tomllib.loads((pathlib.Path(__file__).parent / "previous/release.toml").read_text())["commit"]
 # The format version of each release, in the order of their coming.
 RELEASED = {"9e0ce7a": 1, "f34cc78": 1, "af129d0": 1, "3762089": 2, "b80f9d7": 3, "2365252": 4}
-NEWEST_FORMAT = 4
+NEWEST_FORMAT = 5
 OLDER = [commit for commit, version in RELEASED.items() if version < NEWEST_FORMAT]  # which upgrades begin with
 
 # For each part: a promise, and how the name of a test begins that guards it (a regular expression).
