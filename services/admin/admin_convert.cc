@@ -234,6 +234,13 @@ admin::v1::ShardStatus ToProto(const broker::ShardStatus& status) {
   proto.set_undecided_transactions(status.undecided_transactions);
   proto.set_parked_transactions(status.parked_transactions);
   proto.set_retention_waits(status.retention_waits);
+  for (const broker::OverdueBacklog& backlog : status.overdue_backlogs) {
+    admin::v1::OverdueBacklog& row = *proto.add_overdue_backlogs();
+    row.set_group(backlog.group);
+    row.set_topic(backlog.topic);
+    row.set_messages(backlog.messages);
+    row.set_bytes(backlog.bytes);
+  }
   proto.set_future_time(status.future_time);
   return proto;
 }

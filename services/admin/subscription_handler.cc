@@ -197,7 +197,9 @@ void AdminHandler::CreateSubscription(common::UnaryCall* reply, const v1::Create
   };
   WithStored(definitions_, reply, request->group(), request->topic(), [=, this](SubscriptionAsStored found) {
     SubscriptionDefinition& wanted = found.subscription;
-    if (!std::exchange(wanted.removed, false)) return answer(wanted);
+    const bool was_look = std::exchange(wanted.is_look, false);
+    if (!std::exchange(wanted.removed, false))
+      return was_look ? definitions_.PutSubscription(wanted, answer) : answer(wanted);
     wanted.created = absl::UnixEpoch();
     wanted.origin = index::SubscriptionOrigin::kOperator;
     wanted.start = start->value_or(index::StartOfSubscription(found.group));

@@ -135,6 +135,9 @@ fulmar_library(fulmar_broker HOT
     retention/carried_channels.cc
     settle/channel_lists.cc
     shard_channel_calls.cc
+    # What somebody waits for.
+    retention/awaited_messages.cc
+    retention/overdue_backlogs.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)
 
 # Each class by itself.

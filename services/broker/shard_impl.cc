@@ -90,6 +90,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
     news == NameChanges::News::kSetAside ? duties_->claim_keeper.RemindAgain() : duties_->claim_keeper.RenewNow();
   });
   consumers_.OnStartChosen([this](Subscription& subscription) { subscriptions_.Report(subscription); });
+  consumers_.OnUsed([this](Subscription& subscription) { subscriptions_.OnUsed(subscription); });
   consumers_.OnAdded([this](Subscription& subscription) {
     subscriptions_.OnAdded(subscription);
     if (duties_ != nullptr) duties_->retention.OnSubscribed(subscription);

@@ -366,6 +366,7 @@ void ShardImpl::Status(Done<ShardStatus> done) {
     status.clients = clients_.size();
     status.undecided_transactions = context_.state.held().counts().halves;
     status.parked_transactions = context_.state.held().counts().parked;
+    if (duties_ != nullptr) status.overdue_backlogs = duties_->retention.overdue().largest();
     status.retention_waits = status.serving && retention_pause_.HoldsBack();
     constexpr absl::Duration kUsualStepOfClock = absl::Minutes(1);
     if (status.serving && status.log.last_time > context_.env.clock.Now() + kUsualStepOfClock)

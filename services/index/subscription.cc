@@ -51,6 +51,7 @@ void ReadNumber(wire::Reader& in, SubscriptionDefinition& subscription) {
   if (in.field() == 10) subscription.removed = number != 0;
   if (in.field() == 11) subscription.earlier_removed = number;
   if (in.field() == 12) subscription.filters_set = time;
+  if (in.field() == 23) subscription.is_look = number != 0;
 }
 
 bool HasEndedWith(uint64_t deletion, const SubscriptionDefinition& subscription) {
@@ -88,6 +89,7 @@ SubscriptionDefinition Merge(const GroupDefinition& group, const SubscriptionDef
     heard.start = std::min(heard.start, StartOfSubscription(group));
   }
   if (known_has_ended) return heard;
+  heard.is_look = heard.is_look && known.is_look;
   if (known.filters_set > heard.filters_set) KeepDeclaredFilters(known, heard);
   if (heard_has_ended || StandsInFor(known, group, heard)) {
     heard.created = known.created;
@@ -114,6 +116,7 @@ std::string Encode(const SubscriptionDefinition& subscription) {
   out.NumberIfSet(10, subscription.removed ? 1 : 0);
   out.NumberIfSet(11, static_cast<int64_t>(subscription.earlier_removed));
   out.NumberIfSet(12, absl::ToUnixMicros(subscription.filters_set));
+  out.NumberIfSet(23, subscription.is_look ? 1 : 0);
   return bytes;
 }
 

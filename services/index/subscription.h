@@ -53,6 +53,8 @@ struct SubscriptionDefinition {
   // An operator has deleted it. The record stays as long as group and topic do, for shards that were away.
   bool removed = false;
   uint64_t earlier_removed = 0;  // the version with which the subscription before this one, or its group, was deleted
+  // `fulmarctl receive` has made it. Nobody has declared it, joined it or acknowledged a message, so it keeps none.
+  bool is_look = false;
 
   SubscriptionId id() const { return {group, topic_id}; }
   friend bool operator==(const SubscriptionDefinition&, const SubscriptionDefinition&) = default;

@@ -134,6 +134,7 @@ void InsightHandler::GetHealth(Call* call, const v1::GetHealthRequest*, v1::GetH
     // While a part is down, further questions would only wait for it.
     const bool is_down = !response->problems().empty() && response->problems(0).severity() == v1::Finding::DOWN;
     AddParkedTransactions(*status, *response->mutable_problems());
+    AddOverdueBacklogs(*status, *response->mutable_problems());
     *response->mutable_status() = *std::move(status);
     if (is_down) return FinishHealth(call, *response);
     WithSummary([this, call, response](const absl::StatusOr<Summary>& now) { LookAtMessages(call, now, response); });

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <tuple>
 #include <utility>
@@ -10,6 +11,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/broker/api/merging_topic.h"
+#include "services/broker/api/overdue_backlog.h"
+#include "services/common/encoding/bytes_text.h"
 #include "services/v2/refusals.h"
 #include "services/v2/status_convert.h"
 
@@ -74,6 +77,15 @@ constexpr Cause kOverdue{
     "message {message} of {topic}, which {client} sent {seconds} s ago.",
     "If that producer has ended, start it again. Or decide with `fulmarctl transaction commit {message}` or "
     "`fulmarctl transaction rollback {message}`. `fulmarctl transaction list` shows the others."};
+constexpr Cause kBacklogOverdue{
+    "backlog_overdue", v1::Finding::DEGRADED,
+    "{group} keeps {size} of {topic} beyond the retention, because it has not finished the oldest of these messages: "
+    "{messages} in all.",
+    "Start or add consumers. If nobody needs these messages, let them go: `{command}`."};
+constexpr Cause kDeadLettersOverdue{
+    "dead_letters_overdue", v1::Finding::NOTE,
+    "Dead letters of {group} stay beyond the retention, because some of them wait for your decision. They take {size}.",
+    "Send them again with `fulmarctl dlq retry {group}`. If nobody needs them, let them go: `{command}`."};
 constexpr Cause kMergeUnfinished{
     "merge_unfinished", v1::Finding::DEGRADED,
     "The merge into {into} has not ended, so messages may still wait in {topic}, which nobody reads.",
@@ -164,6 +176,31 @@ void AddParkedTransactions(const v1::GetClusterStatusResponse& status, Findings&
   int64_t parked = 0;
   for (const v1::ShardStatus& shard : status.shards()) parked += shard.parked_transactions();
   if (parked > 0) problems.Add(OfMessages(kParked, {{"transactions", absl::StrCat(parked)}}));
+}
+
+void AddOverdueBacklogs(const v1::GetClusterStatusResponse& status, Findings& problems) {
+  std::map<std::pair<std::string, std::string>, broker::OverdueBacklog> sums;
+  for (const v1::ShardStatus& shard : status.shards()) {
+    for (const v1::OverdueBacklog& one : shard.overdue_backlogs()) {
+      broker::OverdueBacklog& sum = sums[{one.group(), one.topic()}];
+      sum = {one.group(), one.topic(), sum.messages + one.messages(), sum.bytes + one.bytes()};
+    }
+  }
+  std::vector<broker::OverdueBacklog> backlogs;
+  for (auto& [names, sum] : sums) backlogs.push_back(std::move(sum));
+  std::ranges::stable_sort(backlogs, std::greater(), &broker::OverdueBacklog::bytes);
+  std::vector<v1::Finding> found;
+  for (const broker::OverdueBacklog& backlog : backlogs) {
+    const bool is_dead = backlog.topic == index::DeadLetterTopicOf(backlog.group);
+    found.push_back(OfMessages(is_dead ? kDeadLettersOverdue : kBacklogOverdue,
+                               {{"group", backlog.group},
+                                {"topic", backlog.topic},
+                                {"messages", absl::StrCat(backlog.messages)},
+                                {"bytes", absl::StrCat(backlog.bytes)},
+                                {"size", common::BytesText(backlog.bytes)},
+                                {"command", broker::CommandToRelease(backlog.group, backlog.topic)}}));
+  }
+  AddTheWorst(std::move(found), problems);
 }
 
 std::vector<v1::Finding> FindingsOfRefusals(const v1::GetClusterStatusResponse& status, absl::Time now) {

@@ -15,6 +15,8 @@ namespace fulmar::insight {
 std::optional<v1::Finding> FindingOfLoss(const v1::Loss& loss, absl::Time now);
 
 void AddParkedTransactions(const v1::GetClusterStatusResponse& status, Findings& problems);
+// The groups that keep most beyond the retention, summed over the shards.
+void AddOverdueBacklogs(const v1::GetClusterStatusResponse& status, Findings& problems);
 // One finding for each kind of lasting refusal, however many processes have it.
 std::vector<v1::Finding> FindingsOfRefusals(const v1::GetClusterStatusResponse& status, absl::Time now);
 // The first few of these.

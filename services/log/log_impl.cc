@@ -648,6 +648,8 @@ LogStats LogImpl::Stats() const {
   stats.syncs = syncs_;
   stats.last_time = absl::FromUnixMillis(last_time_ms_);
   stats.room_bytes = space_.Room();
+  stats.local_begin = space_.LocalBegin();
+  if (disks_.own().replica != 0) stats.free_for_users = space_.FreeForUsers(disks_.own().free_bytes);
   stats.space_exhausted = space_.exhausted();
   stats.space = space_.exhausted() ? errors::TooManyRequests(absl::StrCat("no disk space in ", options_.dir, " for shard '", options_.shard_name, "'")) : disks_.watermark();
   stats.space.Update(others_full_);

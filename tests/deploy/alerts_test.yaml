@@ -64,6 +64,7 @@ tests:
       - {series: 'fulmar_index_healthy{instance="a"}', values: '1x9 0x50'}
       - {series: 'fulmar_broker_unreadable_messages_total{instance="a"}', values: '0x9 1x50'}
       - {series: 'fulmar_broker_lost_by_retention_total{instance="a",topic="t",group="g"}', values: '0x9 5x50'}
+      - {series: 'fulmar_broker_group_overdue_bytes{instance="a",topic="t",group="g"}', values: '_x9 5000x50'}
       - {series: 'fulmar_broker_group_lag_messages{instance="a",topic="t",group="g"}', values: '0+1000x60'}
       - {series: 'fulmar_broker_group_lag_messages{instance="a",topic="unread",group="new"}', values: '0+1000x60'}
       - {series: 'fulmar_broker_group_lag_is_guess{instance="a",topic="unread",group="new"}', values: '1x60'}
@@ -114,6 +115,7 @@ tests:
           - {labels: '{alertname="FulmarShardFull"}', value: 1}
           - {labels: '{alertname="FulmarIndexUnhealthy"}', value: 1}
           - {labels: '{alertname="FulmarUnreadableMessages"}', value: 1}
+          - {labels: '{alertname="FulmarBacklogOverdue"}', value: 1}
           - {labels: '{alertname="FulmarMessagesLostByRetention"}', value: 1}
           - {labels: '{alertname="FulmarGroupLosesMessages"}', value: 1}
           - {labels: '{alertname="FulmarBalanceIsOff"}', value: 1}

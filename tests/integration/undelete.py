@@ -251,20 +251,6 @@ def fill_segments(server, topic):
     server.ctl("send", topic, "--lines", stdin=("x" * 100_000 + "\n") * 250)
 
 
-@case("undelete: a deleted topic gives way when the disk fills, and its neighbour stays whole")
-def _(context):
-    server = context.server("--broker.disk.warn_bytes=1000000GiB", "--broker.retention.check_interval=200ms")
-    half_read(server)
-    fill_segments(server, "large")
-
-    done = server.run_ctl("topic", "delete", "large")
-
-    check(done.returncode == 0 and "purged within 30 s" in done.stderr, done)
-    until(lambda: "retention_removes_segments" in server.text(), MOVE_SECONDS, "its space is freed")
-    same(deleted(server, "topic"), [], "what is kept")
-    gets(server, "t", "g", "open")
-
-
 @case("undelete: what is deleted outlasts the segments of its records, and keeps to its retention")
 def _(context):
     server = context.server("--broker.retention.check_interval=200ms")

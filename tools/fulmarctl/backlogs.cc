@@ -43,10 +43,13 @@ bool KeepsLess(const admin::v1::Topic& now, const admin::v1::Topic& before) {
       IsLower(SecondsOf(kept.time()), SecondsOf(was.time())) || SecondsOf(kept.time()) < SecondsOf(was.time());
   const bool is_smaller = room.overflow() != had.overflow() || IsLower(room.messages(), had.messages()) ||
                           IsLower(room.bytes(), had.bytes());
+  // Without --keep-unconsumed, a backlog stays for ever, unless the topic has limits of its own.
+  const auto wait = SecondsOf(kept.unconsumed()), waited = SecondsOf(was.unconsumed());
+  const bool waits_less = HasHardLimits(was) || HasHardLimits(kept) ? wait < waited : IsLower(wait, waited);
   return is_shorter || (DropsOldMessages(room) && is_smaller) ||
          IsLower(SecondsOf(now.message_ttl()), SecondsOf(before.message_ttl())) ||
          IsLower(kept.messages(), was.messages()) || IsLower(kept.bytes(), was.bytes()) ||
-         SecondsOf(kept.unconsumed()) < SecondsOf(was.unconsumed()) || (kept.latest_of_key() && !was.latest_of_key());
+         waits_less || (kept.latest_of_key() && !was.latest_of_key());
 }
 
 // Messages in channels without a subscriber are in no lag, but they wait for the group all the same.
@@ -60,6 +63,10 @@ void AddUnread(const admin::v1::DescribeGroupResponse& group, admin::v1::Reading
 }
 
 }  // namespace
+
+bool HasHardLimits(const admin::v1::Retention& retention) {
+  return SecondsOf(retention.time()) > 0 || retention.messages() > 0 || retention.bytes() > 0;
+}
 
 bool DropsOldMessages(const admin::v1::Capacity& room) {
   return room.overflow() >= admin::v1::OVERFLOW_DROP_OLDEST && room.overflow() != admin::v1::OVERFLOW_DROP_NEWEST &&

@@ -10,6 +10,8 @@
 namespace fulmar::ctl {
 
 bool DropsOldMessages(const admin::v1::Capacity& room);
+// Whether the topic has a limit of its own, which also removes messages that a group waits for.
+bool HasHardLimits(const admin::v1::Retention& retention);
 
 // What groups have not consumed, counted before a command that takes it from them. A cluster that answers slowly is not
 // waited for, because such a command may be the remedy.

@@ -52,29 +52,13 @@ absl::Status DeleteBy(Method method, Session& session, const DeleteArguments& ar
   return absl::OkStatus();
 }
 
-// The topic is deleted already, so a cluster that answers slowly is not waited for.
-void WarnOfEarlyPurge(Session& session, const std::string& topic) {
-  const auto context = session.NewContext();
-  context->set_deadline(absl::ToChronoTime(absl::Now() + absl::Seconds(2)));
-  admin::v1::GetClusterStatusResponse status;
-  if (!session.admin().GetClusterStatus(context.get(), {}, &status).ok()) return;
-  for (const admin::v1::ShardStatus& shard : status.shards()) {
-    if (!shard.log().space_low() && !shard.log().space_exhausted()) continue;
-    std::cerr << "warning: shard " << shard.name() << " is short of disk space. If it has topic " << topic
-              << ", that is purged within 30 s, and cannot be brought back afterwards\n";
-  }
-}
-
 absl::Status DeleteNamed(Session& session, const DeleteArguments& arguments, bool json) {
   if (!arguments.force) {
     FULMAR_RETURN_IF_ERROR((arguments.is_group() ? CheckGroupUnused : CheckTopicUnused)(session, arguments.name));
   }
   if (arguments.is_group())
     return DeleteBy<admin::v1::DeleteGroupRequest>(&AdminService::Stub::DeleteGroup, session, arguments, json);
-  FULMAR_RETURN_IF_ERROR(
-      DeleteBy<admin::v1::DeleteTopicRequest>(&AdminService::Stub::DeleteTopic, session, arguments, json));
-  if (!arguments.purge) WarnOfEarlyPurge(session, arguments.name);
-  return absl::OkStatus();
+  return DeleteBy<admin::v1::DeleteTopicRequest>(&AdminService::Stub::DeleteTopic, session, arguments, json);
 }
 
 absl::Status InWordsOfDeleted(const absl::Status& status) {

@@ -102,10 +102,10 @@ struct TopicArguments {
 };
 
 void AddLimits(CLI::App& command, TopicArguments& arguments) {
-  command.add_option("--retention-time", arguments.retention_time, "Messages older than this, such as 12h, are removed. It may be longer than the server's retention. 0: only the server's retention applies")->check(DurationText());
-  command.add_option("--retention-messages", arguments.retention_messages, "Only this many of the newest messages are kept on each shard; 0: any number");
-  command.add_option("--retention-bytes", arguments.retention_bytes, "Only this many bytes of the newest messages are kept on each shard; 0: any number")->transform(SizeText());
-  command.add_option("--keep-unconsumed", arguments.keep_unconsumed, "Messages that a consumer group has not consumed are kept until they are this old, whatever the retention says. 0: off")
+  command.add_option("--retention-time", arguments.retention_time, "Messages older than this, such as 12h, are removed, also unconsumed ones. It may be longer than the server's retention. 0: only the server's retention applies")->check(DurationText());
+  command.add_option("--retention-messages", arguments.retention_messages, "Only this many of the newest messages are kept on each shard, consumed or not; 0: any number");
+  command.add_option("--retention-bytes", arguments.retention_bytes, "Only this many bytes of the newest messages are kept on each shard, consumed or not; 0: any number")->transform(SizeText());
+  command.add_option("--keep-unconsumed", arguments.keep_unconsumed, "Messages that a consumer group has not consumed are kept until they are this old, whatever the retention says, and no longer. 0: they outlast the server's retention, but not the topic's own limits")
       ->check(DurationText());
   command.add_option("--compact", arguments.compact, "on: of messages with the same key, only the latest is kept, also beyond the server's retention. Every message needs a key")
       ->check(CLI::IsMember({"on", "off", "true", "false"}));
@@ -193,6 +193,14 @@ void WarnAboutLimits(const admin::v1::Topic& topic) {
   if (const std::optional<DedupWarning> dedup = DedupWarningOf(topic)) std::cerr << "warning: " << dedup->what << "; " << dedup->advice << "\n";
 }
 
+// `asked` is what the command has set, and `topic` the result.
+void SayWhatLimitsRemove(const admin::v1::Retention& asked, const admin::v1::Topic& topic) {
+  if (!HasHardLimits(asked) && SecondsOf(asked.unconsumed()) == 0) return;
+  std::cerr << "note: the retention of topic " << topic.name() << " now also removes messages that a group has not consumed";
+  if (SecondsOf(topic.retention().unconsumed()) > 0) std::cerr << ", once they are " << DurationOrNone(topic.retention().unconsumed()) << " old";
+  std::cerr << "\n";
+}
+
 // Without compaction and without a time of its own, a topic loses the keys that are older than the server's retention.
 absl::Status CheckEndOfCompaction(Session& session, const admin::v1::UpdateTopicRequest& update) {
   const admin::v1::Topic& wanted = update.topic();
@@ -214,7 +222,7 @@ absl::Status CheckEndOfCompaction(Session& session, const admin::v1::UpdateTopic
 void PrintShardRetention(const admin::v1::Retention& own, const admin::v1::ShardRetention& shard) {
   if (own.latest_of_key()) return;  // the server's limits don't apply
   const std::string on = absl::StrCat("            on ", shard.shard(), ": ");
-  if (SecondsOf(own.time()) == 0) std::cout << on << DurationOrNone(shard.server_time()) << " (broker.retention.time)\n";
+  if (SecondsOf(own.time()) == 0) std::cout << on << DurationOrNone(shard.server_time()) << " (broker.retention.time), and longer while a group waits\n";
   if (shard.server_bytes() > 0) std::cout << on << "may be less when the log reaches " << BytesText(shard.server_bytes()) << " (broker.retention.bytes)\n";
   if (shard.removed_early() > 0) std::cout << on << "this limit has removed " << shard.removed_early() << " messages before their time since the broker started\n";
 }
@@ -247,6 +255,7 @@ absl::Status UpdateTopic(Session& session, const TopicArguments& arguments, bool
   if (!answer.ok()) return answer.status();
   if (before) WarnOfNewOrder(session, *before, answer->topic());
   if (backlogs) backlogs->WarnOfChange(answer->topic());
+  SayWhatLimitsRemove(wanted.retention(), answer->topic());
   PrintTopic(answer->topic(), json, "updated");
   return CheckReplaced(request.replace(), answer->replaced());
 }
@@ -322,6 +331,7 @@ void AddTopicCommands(CLI::App& app, Invocation& invocation) {
       *request.mutable_topic() = ToProto(*create_arguments);
       const auto answer = CallAdmin(session, &AdminService::Stub::CreateTopic, request);
       if (!answer.ok()) return answer.status();
+      SayWhatLimitsRemove(request.topic().retention(), answer->topic());
       PrintTopic(answer->topic(), invocation.json, answer->created() ? "created" : "exists");
       return absl::OkStatus();
     };

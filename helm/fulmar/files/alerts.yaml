@@ -187,8 +187,17 @@ groups:
         annotations:
           summary: "Messages of {{ $labels.topic }} were deleted before group {{ $labels.group }} had consumed them"
           description: >-
-            The messages reached their maximum age, or the log its maximum size. Make the consumers faster or the retention longer. See
-            docs/on-call.md#a-group-loses-messages.
+            The messages reached a limit of their topic, or the age up to which unconsumed ones are kept. Make the consumers faster, or raise that
+            limit. See docs/on-call.md#a-group-loses-messages.
+      - alert: FulmarBacklogOverdue
+        expr: sum by (namespace, group, topic) (fulmar_broker_group_overdue_bytes) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} keeps {{ $value | humanize1024 }}B of {{ $labels.topic }} beyond the retention"
+          description: >-
+            The messages stay until the group has finished them, and the topic refuses sends before they fill the disk. Start or add consumers.
+            If nobody needs the messages, run `fulmarctl subscription delete {{ $labels.group }} {{ $labels.topic }}`, or for dead letters
+            `fulmarctl dlq dismiss {{ $labels.group }}`. See docs/on-call.md#a-group-keeps-old-messages.
       - alert: FulmarFileRefused
         expr: fulmar_security_file_refused == 1
         for: 2m

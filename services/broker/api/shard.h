@@ -21,6 +21,7 @@
 #include "services/broker/api/found_message.h"
 #include "services/broker/api/group_calls.h"
 #include "services/broker/api/remedy_calls.h"
+#include "services/broker/api/overdue_backlog.h"
 #include "services/broker/api/shard_observer.h"
 #include "services/broker/api/stream_calls.h"
 #include "services/broker/state/message_record.h"
@@ -257,6 +258,7 @@ struct ShardStatus {
   uint64_t index_format_refused_for = 0;  // a replica that keeps the index from the format of the options; 0: none
   int64_t topics = 0, groups = 0, queues = 0, parked_receives = 0, in_flight = 0, clients = 0;
   int64_t undecided_transactions = 0, parked_transactions = 0;
+  std::vector<OverdueBacklog> overdue_backlogs;  // the largest ones
   bool retention_waits = false;  // it is paused since a restore, and would have removed something
   int64_t future_time = 0;       // of its log, in seconds since 1970, if that is far ahead of the clock
 };

@@ -80,6 +80,7 @@ struct ShardOptions {
   // Retention of whole segments.
   absl::Duration retention_time = absl::Hours(72);
   uint64_t retention_bytes = 0;                          // 0: no bound but time
+  absl::Duration retention_keep_unconsumed;              // awaited messages outlast those two up to this age; 0: any age
   absl::Duration retention_check_interval = absl::Seconds(30);
   size_t compaction_keys = 400'000;                      // that one pass learns: 13 MiB
 

@@ -11,6 +11,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/broker/base/disk_claims.h"
 #include "services/broker/base/lifetime.h"
 #include "services/broker/base/quotas.h"
 #include "services/broker/base/serials.h"
@@ -59,6 +60,7 @@ struct ShardContext : private Lifetime {
   int64_t last_store_ms = 0;          // store times never go back, also when the clock does
   // Topics of which the authority says what cannot be true here, and why: somebody must look (ShardState::CheckIdentity).
   std::map<std::string, std::string> conflicts;
+  DiskClaims disk_claims;  // leader only
   absl::Status imbalance;  // the first balance that did not add up under this leader
   // Topics that have just come to this shard or begun to leave it, by id. Until then, members of their groups may be on their way here.
   std::map<uint32_t, int64_t> members_come_until_ms;

@@ -116,6 +116,11 @@ void StoredSubscriptions::OnAdded(Subscription& place) {
                  }));
 }
 
+void StoredSubscriptions::OnUsed(const Subscription& place) {
+  const Definition* const stored = context_.state.subscriptions().FindLive(place.group->definition, place.topic_id);
+  if (stored != nullptr && stored->is_look) Report(place);
+}
+
 void StoredSubscriptions::StopWaiting(Subscription& place) {
   if (place.start_wait.End()) reactions_.ready(place);
 }
@@ -267,12 +272,14 @@ std::optional<StoredSubscriptions::Definition> StoredSubscriptions::Wanted(const
               .version = stored == nullptr ? 0 : stored->version,
               .origin = OriginOf(*place),
               .start = FirstStartOf(*place)};
+    wanted.is_look = place->activity.has_had_guest() && wanted.origin == index::SubscriptionOrigin::kClient;
   } else {
     return std::nullopt;
   }
   Takers* const takers = place == nullptr || place->instance != nullptr ? nullptr : &place->takers;
   if (takers != nullptr) filters_.FollowOnce(*place);  // or an earlier leader's filters would go
   EnterFilters(context_.options.name, pair.topic->definition, takers, wanted.filters);
+  if (!wanted.filters.empty() || (place != nullptr && place->activity.is_used())) wanted.is_look = false;
   if (is_lacking) work_->lacking.insert(id);
   if (!is_lacking && stored != nullptr && wanted == *stored) return std::nullopt;
   return wanted;

@@ -52,6 +52,8 @@ class StoredSubscriptions {
   // An ordered group cannot go back without breaking its order. So a new place that would skip older messages waits for
   // its subscription, which may start earlier than this shard knows, but at most for half a minute.
   void OnAdded(Subscription& place);
+  // A subscription that a look has made becomes an ordinary one.
+  void OnUsed(const Subscription& place);
   // The filters of its members have changed.
   void Report(const Subscription& place);
   // The offset service knows the topic's name under this id. If it is another one, the subscriptions of that id count

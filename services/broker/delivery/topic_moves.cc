@@ -358,7 +358,9 @@ std::string TopicMoves::KeptUntil(const Topic& topic) {
     if (last.ok() && !last->empty()) last_ms = std::max(last_ms, last->front().store_time_ms);
   }
   const absl::Duration time = retention.time > absl::ZeroDuration() ? retention.time : context_.options.retention_time;
-  const absl::Duration kept = Unconsumed(topic).empty() ? time : std::max(time, retention.unconsumed);
+  const bool is_awaited = !Unconsumed(topic).empty();
+  if (is_awaited && retention.time + retention.unconsumed == absl::ZeroDuration()) return "";  // It stays for its group.
+  const absl::Duration kept = is_awaited ? std::max(time, retention.unconsumed) : time;
   return last_ms == 0 ? "" : MomentText(absl::FromUnixMillis(last_ms) + kept);
 }
 

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_GROUPS_CONSUMER_ACTIVITY_H_
 
 #include <cstdint>
+#include <utility>
 
 #include "absl/container/btree_map.h"
 #include "services/broker/base/serials.h"
@@ -20,6 +21,13 @@ class ConsumerActivity {
   void NoteSettlement(int64_t now_ms) { settled_ms_ = now_ms; }
   bool HasSettledAfter(int64_t time_ms) const { return settled_ms_ > time_ms; }
 
+  // The subscription is *used* once a member has come to it, or anybody has acknowledged one of its messages.
+  // NoteUse() returns whether that is news.
+  bool NoteUse() { return !std::exchange(is_used_, true); }
+  bool is_used() const { return is_used_; }
+  void NoteGuest() { has_guest_ = true; }
+  bool has_had_guest() const { return has_guest_; }
+
   // A push consumer that asks for more shows that it has got everything that was delivered to it before.
   void NoteAskedForMore(uint64_t client, const Serials& serials) { asked_at_[client] = serials.mark(); }
   bool HasAskedAfter(uint64_t client, uint32_t serial, const Serials& serials) const {
@@ -30,6 +38,7 @@ class ConsumerActivity {
 
  private:
   int64_t received_ms_ = INT64_MIN, settled_ms_ = INT64_MIN;
+  bool is_used_ = false, has_guest_ = false;
   absl::btree_map<uint64_t, uint64_t> asked_at_;  // Serials::mark(), by the client's number
 };
 

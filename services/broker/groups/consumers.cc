@@ -129,6 +129,11 @@ absl::StatusOr<Subscription*> Consumers::Enter(Group& group, Topic& topic, const
   if (group.definition.mode != index::ConsumeMode::kBroadcast) {
     Subscription& subscription = Ensure(group, topic);
     if (audits_are_on) subscription.Audit();
+    if (client.guest != ClientRef::Guest::kNo) {
+      subscription.activity.NoteGuest();
+    } else if (when == Subscribes::kBefore || !client.client_id.empty()) {
+      NoteUse(subscription);
+    }
     if (when == Subscribes::kBefore && !subscription.queues().empty()) {
       subscription.activity.NoteReceive(context_.NowMs());
       KeepStart(subscription);
@@ -285,7 +290,7 @@ void Consumers::Begin(Subscription& subscription, Subscribes when) {
 }
 
 SubscribedQueue& Consumers::AddQueue(Subscription& subscription, Queue& queue, int64_t cursor, const std::optional<Basis>& basis) {
-  if (cursor < queue.counters.next) ++queue.rewinds;
+  if (cursor < queue.counters.next) queue.NoteRewind(cursor);
   SubscribedQueue& made = subscription.queues_.Add(MakeQueue(subscription, queue, cursor));
   made.writes.BeginAfter(first_sequence_);
   made.basis = QueueBasis(basis);
@@ -410,7 +415,7 @@ std::unique_ptr<SubscribedQueue> Consumers::MakeQueue(Subscription& subscription
 }
 
 std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueue>& queue, int64_t cursor) {
-  if (cursor < queue->progress.cursor()) ++queue->queue.rewinds;
+  if (cursor < queue->progress.cursor()) queue->queue.NoteRewind(cursor);
   std::unique_ptr<SubscribedQueue> anew = MakeQueue(queue->subscription, queue->queue, cursor);
   anew->own_start_ = queue->own_start_;
   anew->counted_out_ = queue->counted_out_;

@@ -40,6 +40,11 @@ class Consumers {
   void OnAdded(absl::AnyInvocable<void(Subscription&)> added) { on_added_ = std::move(added); }
   // `chosen` is told of each subscription whose start was open, and is settled now.
   void OnStartChosen(absl::AnyInvocable<void(Subscription&)> chosen) { on_start_chosen_ = std::move(chosen); }
+  // `used` is told of each subscription when this leader first sees a member of it, or an acknowledgement.
+  void OnUsed(absl::AnyInvocable<void(Subscription&)> used) { on_used_ = std::move(used); }
+  void NoteUse(Subscription& subscription) {
+    if (subscription.activity.NoteUse()) on_used_(subscription);
+  }
   // `changed` is told of progress that must be written anew: that of a queue which has got its first message, or whose order has changed.
   void OnChanged(TopicChanges::Changed changed) { on_changed_ = std::move(changed); }
   // `selects` is told of each subscription that has got channels(), before it has its queues.
@@ -258,7 +263,7 @@ class Consumers {
   ShardContext& context_;
   const ClientTable& clients_;
   absl::AnyInvocable<void(SubscribedQueue&)> on_restored_;
-  absl::AnyInvocable<void(Subscription&)> on_added_ = [](Subscription&) {}, on_start_chosen_ = [](Subscription&) {};
+  absl::AnyInvocable<void(Subscription&)> on_added_ = [](Subscription&) {}, on_start_chosen_ = [](Subscription&) {}, on_used_ = [](Subscription&) {};
   TopicChanges::Changed on_changed_ = [](SubscribedQueue&, ProgressWrite) {};
   absl::AnyInvocable<void(Ended)> on_ended_ = [](const Ended&) {};
   TopicChanges topic_changes_{context_, *this, on_changed_};

@@ -30,7 +30,7 @@ SubscribedQueue::SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cur
       progress(*progress_) {}
 
 void SubscribedQueue::ResetTo(const ShardContext& context, int64_t offset, index::Outcome of_passed) {
-  if (offset < progress.cursor()) ++queue.rewinds;
+  if (offset < progress.cursor()) queue.NoteRewind(offset);
   const int64_t skipped_below =
       offset > progress.cursor() ? offset : std::min(offset, reset_mark.offset().value_or(progress.counts().began));
   progress.MoveTo(offset, of_passed);

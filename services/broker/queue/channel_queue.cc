@@ -57,6 +57,18 @@ void ChannelQueue::AllowMove(uint64_t hash) {
   LookAt(hash, *channel);
 }
 
+int64_t ChannelQueue::FirstWanted() const {
+  int64_t first = cursor();
+  common::CountVisits(due_.size() / 16);
+  for (const uint64_t hash : due_) {  // The lines of these may lack older messages.
+    const Channel& channel = *FindChannel(hash);
+    if (!channel.is_wanted) continue;
+    if (channel.counted_to != kNone) first = std::min(first, channel.counted_to);
+    if (channel.move_to != kNone) first = std::min(first, channel.move_to);
+  }
+  return first;
+}
+
 // ---- working
 
 void ChannelQueue::LookAt(uint64_t hash, Channel& channel) {

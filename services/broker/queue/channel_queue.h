@@ -89,6 +89,8 @@ class ChannelQueue final : public OrderedQueue {
   int64_t PositionOf(uint64_t hash, std::string_view name) const;
   bool IsFinished(int64_t offset) const;
   int64_t floor() const;
+  // The lowest offset that a wanted channel may still get.
+  int64_t FirstWanted() const;
   // Since when the lowest open message has been waiting for a subscriber, at most. It may have been unread for days.
   absl::Time FirstOpenSince() const;
   size_t size() const { return channels_.size(); }

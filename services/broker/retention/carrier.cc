@@ -16,12 +16,11 @@ void Carrier::Carry(const Task& task, DoneStatus done) {
   done_ = std::move(done);
   walk_ = {};
   queues_.clear();
-  const auto list = [this](const std::string&, const std::unique_ptr<Topic>& topic) {
-    for (const Queue* const queue : topic->queues) {
-      if (queue->counters.min < queue->counters.next) queues_.push_back(queue->id);
-    }
+  // A walk by names would miss a topic that is deleted or comes back meanwhile.
+  const auto list = [this](index::QueueId id, const std::unique_ptr<Queue>& queue) {
+    if (queue->counters.min < queue->counters.next) queues_.push_back(id);
   };
-  Slices::Walk(context_, life_.watch(), common::Work::kRetention, context_.state.topics(), list,
+  Slices::Walk(context_, life_.watch(), common::Work::kRetention, context_.state.all_queues(), list,
                [this] { ThenStep()(absl::OkStatus()); });
 }
 

@@ -176,7 +176,7 @@ void Compaction::AskReaders(index::QueueId queue, std::vector<WalkedMessage> mes
     awaited.ok() ? Sweep(queue, messages, *awaited, *at_work) : ThenStep()(awaited.status());
   };
   auto find_awaited = [this, queue, sweep = std::move(sweep)](const Topic* /*topic*/) mutable {
-    TopicOfPass() == nullptr ? NextTopic() : retention_.FindAwaited(queue, life_.Bind(std::move(sweep)));
+    TopicOfPass() == nullptr ? NextTopic() : retention_.FindUnconsumed(queue, life_.Bind(std::move(sweep)));
   };
   consumers_.ForEachOfTopicInSlices(queue.topic_id, add, life_.Bind(std::move(find_awaited)));
 }

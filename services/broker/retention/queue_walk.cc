@@ -22,8 +22,8 @@ absl::StatusOr<QueueWalk::Step> QueueWalk::Take(ShardState& state, size_t messag
   Step step{.queue = span.queue};
   std::vector<index::QueueEntry> entries;
   if (const Queue* const queue = state.FindQueue(span.queue); queue != nullptr) {
-    FULMAR_ASSIGN_OR_RETURN(
-        entries, state.index().Read(span.queue, std::max(span.from, queue->counters.min), span.to, messages));
+    const int64_t from = queue->oldest_records.NextBelow(std::max(span.from, queue->counters.min), end);
+    FULMAR_ASSIGN_OR_RETURN(entries, state.index().Read(span.queue, std::min(from, span.to), span.to, messages));
   }
   for (const index::QueueEntry& entry : entries) {
     span.from = entry.offset + 1;

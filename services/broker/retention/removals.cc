@@ -7,6 +7,7 @@
 
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/removed_messages.h"
+#include "services/broker/retention/awaited_messages.h"
 #include "services/broker/state/records.h"
 #include "services/common/monitoring/log.h"
 
@@ -218,7 +219,7 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
         static_cast<uint64_t>(survivors ? MoveOverGaps(place, min, *survivors) : place.progress.MoveUp(min, how));
     if (lost > 0 && how == index::Outcome::kDropped && CountsInBacklog(reader))
       context_.observer().OnDroppedOf(reader.topic_name(), reader.group_name(), lost);
-    if (lost > 0 && how == index::Outcome::kRemoved && CountsInBacklog(reader))
+    if (lost > 0 && how == index::Outcome::kRemoved && CountsInBacklog(reader) && !IsLook(context_, reader))
       context_.observer().OnLost(reader.topic_name(), reader.group_name(), lost);
     return place.progress.cursor() > cursor || place.progress.flights() < flights ? &place : nullptr;
   };

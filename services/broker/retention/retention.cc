@@ -89,23 +89,25 @@ void Retention::Check() {
   const bool was_busy = appending_ > 0 || trimming_ || cleaning_;
   if (!was_busy && std::exchange(outdated_, false)) plan_ = {};
   const auto decide = [this, have_limits, was_busy] {
-    checking_ = false;
-    if (!was_busy) Decide(*have_limits);
+    const OverdueBacklogs::Limits limits{.too_old = TooOldEnd(), .too_much = TooMuchEnd()};
+    overdue_.Look(limits, [this, have_limits, was_busy, limits] {
+      checking_ = false;
+      if (!was_busy) Decide(*have_limits, std::max(limits.too_old, limits.too_much));
+    });
   };
   Slices::Walk(context_, life_.watch(), common::Work::kRetention, context_.state.topics(), look, decide);
 }
 
-void Retention::Decide(bool topics_have_limits) {
+void Retention::Decide(bool topics_have_limits, LogPosition doomed) {
   const bool needs_room = NeedsRoom();
   if (pause_.IsPaused()) {
     pause_.MoveIntoLog();
-    if (needs_room || std::max(TooOldEnd(), TooMuchEnd()) > context_.log->Stats().begin) pause_.NoteOverdue();
+    if (needs_room || doomed > context_.log->Stats().begin) pause_.NoteOverdue();
     return;
   }
-  if (needs_room) PurgeDeletedTopics();
   if (plan_.end > context_.log->Stats().begin) return FollowPlan();
   // Purged topics share their segments with others, so only cleaning frees their space.
-  if (topics_have_limits || (needs_room && context_.state.format_version() >= kFormatWithUndelete)) {
+  if (topics_have_limits || overdue_.awaits_doomed() || (needs_room && context_.state.format_version() >= kFormatWithUndelete)) {
     cleaning_ = true;
     return survey_.Refresh([this] {
       cleaning_ = false;
@@ -114,18 +116,7 @@ void Retention::Decide(bool topics_have_limits) {
     });
   }
   survey_.Forget();  // its figures are of topics that had limits
-  const LogPosition end = std::max(TooOldEnd(), TooMuchEnd());
-  if (end > context_.log->Stats().begin && MayRemoveBelow(end)) RemoveBelow(end);
-}
-
-// The offset service decides, so that a topic comes back whole or not at all. The next check repeats what fails.
-void Retention::PurgeDeletedTopics() {
-  for (const auto& [id, topic] : context_.state.deleted_topics()) {
-    const index::Deleted& deleted = *topic->definition.deleted;
-    if (topic->messages() == 0 || deleted.group_id != 0 || index::WaitsForOperator(deleted) || deleted.until <= context_.env.clock.Now()) continue;
-    FULMAR_LOG(kWarn, "deleted_topic_gives_way", {{"shard", context_.options.name}, {"topic", deleted.name}, {"why", "the disk is nearly full"}});
-    context_.env.definitions.Purge({index::DeletedRef::kTopic, deleted.name, id}, [](const absl::Status&) {});
-  }
+  if (doomed > context_.log->Stats().begin && MayRemoveBelow(doomed)) RemoveBelow(doomed);
 }
 
 bool Retention::MayRemoveBelow(LogPosition end) {
@@ -178,15 +169,26 @@ uint64_t Retention::BytesToCarry(const log::SegmentInfo& segment, const Plan& pl
   return alive.kept + (plan.by_size ? alive.spared : alive.longer);
 }
 
+// A copy costs twice its size, so that cleaning writes no more than it frees. An overdue backlog would be copied round
+// and round, so it costs four times its size, which adds at most a third to what is written. A disk that is running out
+// of space pays only for the room that the copies take.
+uint64_t Retention::PriceOf(const log::SegmentInfo& segment, const Plan& plan, const log::LogStats& log) const {
+  // What is spared is carried whatever it costs, or it would hold the log above its limit.
+  const uint64_t kept = survey_.Of(segment).kept, bytes = plan.by_size ? kept : BytesToCarry(segment, plan);
+  if (!log.space.ok() && IsSettled(segment)) return SizeOfCopies(bytes);
+  if (overdue_.bytes() == 0) return 2 * bytes;
+  return 2 * (bytes - kept) + (IsTight(log) ? SizeOfCopies(kept) : 4 * kept);
+}
+
 Retention::Plan Retention::Best(Plan most) const {
   LogPosition end;
   int64_t gain = 0, best = 0;
-  const bool is_full = !context_.log->Stats().space.ok();
+  const log::LogStats log = context_.log->Stats();
   for (const log::SegmentInfo& segment : context_.log->Segments()) {
-    if (segment.end > most.end) break;
-    // What is spared is carried whatever it costs, or it would hold the log above its limit.
-    const uint64_t cost = most.by_size ? survey_.Of(segment).kept : BytesToCarry(segment, most);
-    gain += segment.end.value - segment.base.value - static_cast<int64_t>(is_full && IsSettled(segment) ? SizeOfCopies(cost) : 2 * cost);
+    const int64_t size = segment.end.value - segment.base.value;
+    const bool may_be_dear = !survey_.Knows(segment) && std::cmp_greater(4 * overdue_.bytes(), size);
+    if (segment.end > most.end || may_be_dear) break;
+    gain += size - static_cast<int64_t>(PriceOf(segment, most, log));
     if (gain <= best) continue;
     best = gain;
     end = segment.end;
@@ -329,6 +331,15 @@ void Retention::AppendSnapshots(LogPosition end) {
   Expect(end)(absl::OkStatus());  // also if the slice has found nothing
 }
 
+bool Retention::MayTrim(const Queue& queue, LogPosition end) const {
+  const int64_t first = std::max(queue.counters.min, queue.unawaited_below);
+  if (first >= queue.counters.next || context_.state.FindQueue(queue.id) == nullptr) return true;
+  common::CountVisits(common::kVisitsPerLookUp);
+  // The carrier has copied either all awaited messages of a queue, or none.
+  const auto entries = context_.state.index().Read(queue.id, first, queue.counters.next, 1);
+  return entries.ok() && (entries->empty() || entries->front().record() >= end);
+}
+
 void Retention::Trim(LogPosition end) {
   trimming_ = true;
   Slices::Run(context_, life_.watch(), common::Work::kRetention, [this, end, at = ShardState::TrimPlace()]() mutable {
@@ -337,8 +348,12 @@ void Retention::Trim(LogPosition end) {
       return true;
     }
     const auto waiting = [&held = context_.state.held().counts()] { return held.timers + held.halves + held.parked; };
+    const auto may_trim = [this, end](const Queue& queue) {
+      outdated_ = outdated_ || !MayTrim(queue, end);
+      return !outdated_;
+    };
     const int64_t before = waiting();
-    const absl::StatusOr<bool> done = context_.state.Trim(end, at, kLookUpsPerSlice, [this](Queue& queue) { removals_.OnTrimmed(queue); });
+    const absl::StatusOr<bool> done = context_.state.Trim(end, at, kLookUpsPerSlice, [this](Queue& queue) { removals_.OnTrimmed(queue); }, may_trim);
     if (waiting() < before) FULMAR_LOG(kError, "held_message_lost", {{"messages", before - waiting()}, {"begin", end.value}});
     if (done.ok() && !*done) return false;
     trimming_ = false;

@@ -11,6 +11,7 @@
 #include "services/broker/retention/carrier.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/held/held_ends.h"
+#include "services/broker/retention/overdue_backlogs.h"
 #include "services/broker/retention/removals.h"
 #include "services/broker/retention/segment_survey.h"
 #include "services/broker/base/shard_context.h"
@@ -19,7 +20,7 @@
 namespace fulmar::broker {
 
 // Removes whole segments that are older than the retention time or beyond the size, or in which topics with limits of their own have left less than half.
-// Whatever lives only there (messages that stay, definitions, the key of
+// Whatever lives only there (awaited messages, others that stay, definitions, the key of
 // receipt handles, the counters of queues without newer messages, progress that the offset service lacks) is appended again first, and
 // nothing goes before the index has durably applied it: so the segments that remain always rebuild the same index.
 //
@@ -31,12 +32,13 @@ namespace fulmar::broker {
 class Retention {
  public:
   Retention(ShardContext& context, const AutoCreate& definitions, Consumers& consumers, Removals& removals, TopicRetention& topics, HeldEnds& held, RetentionPause& pause)
-      : context_(context), definitions_(definitions), consumers_(consumers), removals_(removals), topics_(topics), held_(held), pause_(pause), survey_(context, topics), carrier_(context, removals, topics) {}
+      : context_(context), definitions_(definitions), consumers_(consumers), removals_(removals), topics_(topics), held_(held), pause_(pause), overdue_(context, consumers, topics), survey_(context, topics), carrier_(context, removals, topics) {}
 
   void Start();
   // After either of these, messages may have to stay longer than before. Then no segment goes by what was decided until now.
   void OnRulesChanged(const std::vector<uint32_t>& topic_ids);
   void OnSubscribed(const Subscription& added);
+  const OverdueBacklogs& overdue() const { return overdue_; }
 
  private:
   void Arm(absl::Duration delay);
@@ -45,7 +47,7 @@ class Retention {
   // Whether a disk is low or full, here or at so many replicas that sends are refused.
   bool NeedsRoom() const;
   // After Check() has looked at all topics.
-  void Decide(bool topics_have_limits);
+  void Decide(bool topics_have_limits, LogPosition doomed);
   // The end of the segments that are beyond the broker's limit of time, and beyond its limit of size.
   LogPosition TooOldEnd() const;
   LogPosition TooMuchEnd() const;
@@ -63,8 +65,9 @@ class Retention {
   bool IsSettled(const log::SegmentInfo& segment) const;
   Plan MakePlan();
   uint64_t BytesToCarry(const log::SegmentInfo& segment, const Plan& plan) const;
-  // The plan that ends where removing the oldest segments gains most, at `most.end` or before, if a carried byte counts as two lost ones.
-  // While sends are refused, that of a settled segment counts only as the space of its copy.
+  // How many bytes the removal of this segment must free to be worth its copies.
+  uint64_t PriceOf(const log::SegmentInfo& segment, const Plan& plan, const log::LogStats& log) const;
+  // The plan that ends where removing the oldest segments gains most, at `most.end` or before.
   Plan Best(Plan most) const;
   void FollowPlan();
   // What may still be appended before the search waits for the log.
@@ -86,7 +89,8 @@ class Retention {
   // Keeps the next AppendMore() waiting until the result is called.
   DoneStatus Expect(LogPosition end);
   void Trim(LogPosition end);
-  void PurgeDeletedTopics();
+  // False if a message that lies below `end` may be awaited, because a reader has come or gone back since the decision.
+  bool MayTrim(const Queue& queue, LogPosition end) const;
 
   ShardContext& context_;
   const AutoCreate& definitions_;
@@ -95,6 +99,7 @@ class Retention {
   TopicRetention& topics_;
   HeldEnds& held_;
   RetentionPause& pause_;
+  OverdueBacklogs overdue_;
   SegmentSurvey survey_;
   Carrier carrier_;
   Plan plan_;

@@ -23,11 +23,11 @@ SegmentSurvey::Alive SegmentSurvey::Of(const log::SegmentInfo& segment) const {
 
 void SegmentSurvey::Forget() {
   found_.clear();
-  rests_until_ms_ = 0;
+  rest_ms_ = 0;
 }
 
 bool SegmentSurvey::HasRested() const {
-  if (context_.NowMs() >= rests_until_ms_) return true;
+  if (context_.NowMs() - ended_ms_ >= (IsTight(context_.log->Stats()) ? rest_ms_ / 10 : rest_ms_)) return true;
   // spared_from() must keep up with a log that grows fast, or it would spare everything.
   const auto limit = static_cast<int64_t>(context_.options.retention_bytes);
   return limit > 0 && context_.log->Stats().end.value - log_end_.value > limit / 4 && topics_.SomeKeepLonger();
@@ -81,7 +81,8 @@ void SegmentSurvey::GoOn(const absl::Status& last) {
 void SegmentSurvey::End() {
   constexpr int64_t kCountedForEachMsOfRest = 33;
   ChooseSpared();
-  rests_until_ms_ = context_.NowMs() + counted_ / kCountedForEachMsOfRest;
+  ended_ms_ = context_.NowMs();
+  rest_ms_ = counted_ / kCountedForEachMsOfRest;
   std::exchange(done_, nullptr)();
 }
 

@@ -16,7 +16,8 @@ namespace fulmar::broker {
 
 // Finds out how many bytes of each closed segment are still needed. Retention decides by this which segments are worth
 // cleaning, so old figures do no harm. Leader only.
-// Cost: it reads the index entry of each message (0.3 µs), and then rests a hundred times as long.
+// Cost: it reads the index entry of each message (0.3 µs), and then rests a hundred times as long, or ten times while
+// the disk is tight.
 class SegmentSurvey {
  public:
   SegmentSurvey(ShardContext& context, TopicRetention& topics) : context_(context), topics_(topics) {}
@@ -32,6 +33,8 @@ class SegmentSurvey {
   // The limit of size spares the newest messages of topics with a longer time, up to half of the limit: those that were
   // first stored here or later. With more, the log would mostly copy them round and round.
   LogPosition spared_from() const { return spared_from_; }
+
+  bool Knows(const log::SegmentInfo& segment) const { return found_.contains(segment.end); }
 
   // Makes a new survey if it has rested. `done` runs then, or at once.
   void Refresh(absl::AnyInvocable<void() &&> done);
@@ -60,7 +63,7 @@ class SegmentSurvey {
   QueueWalk walk_;
   std::optional<std::pair<index::QueueId, int64_t>> kept_from_;  // in the queue where the walk is
   LogPosition held_from_;
-  int64_t counted_ = 0, rests_until_ms_ = 0;
+  int64_t counted_ = 0, ended_ms_ = 0, rest_ms_ = 0;
   Lifetime life_{context_.env.shard};
   absl::AnyInvocable<void() &&> done_;
 };

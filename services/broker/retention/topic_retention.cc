@@ -31,6 +31,12 @@ bool HasCopies(const Topic& topic) {
   return std::any_of(topic.queues.begin(), topic.queues.end(), [](const Queue* queue) { return queue->has_copies(); });
 }
 
+// Copies lie in younger segments than their messages did, so the server's time must remove them one by one.
+bool IsAgedByServer(const Topic& topic) {
+  const index::Retention& limits = topic.definition.retention;
+  return limits.time == absl::ZeroDuration() && !limits.latest_of_key && HasCopies(topic);
+}
+
 uint64_t RewindsOf(const Topic& topic) {
   uint64_t rewinds = 0;
   for (const Queue* const queue : topic.queues) rewinds += queue->rewinds;
@@ -87,31 +93,30 @@ void TopicRetention::CheckNext() {
   common::NameStep(common::Work::kRetention);
   if (left_.empty() || listing_) return;
   const Topic* const topic = context_.state.FindStoredTopic(left_.back());
-  if (topic == nullptr || UnconsumedTime(context_, consumers_, *topic) == absl::ZeroDuration())
-    return CheckTopic(topic, {});
+  if (topic == nullptr) {
+    left_.pop_back();
+    return life_.Post([this] { CheckNext(); });
+  }
+  if (UnconsumedTime(context_, consumers_, *topic) == absl::ZeroDuration() && !IsAgedByServer(*topic))
+    return CheckTopic(topic, {.awaited = AwaitedMessages(*topic, 0, 0)});
   FindCursors(*topic, 0, topic->queues.size(),
               [this](const Topic* still, const Cursors& cursors) { CheckTopic(still, cursors); });
 }
 
 void TopicRetention::FindCursors(const Topic& topic, size_t from, size_t to,
                                  absl::AnyInvocable<void(const Topic*, const Cursors&) &&> then) {
-  if (topic.definition.deleted) return std::move(then)(&topic, {});
-  std::vector<uint64_t> rewinds;
-  for (size_t i = from; i < to; ++i) rewinds.push_back(topic.queues[i]->rewinds);
-  const auto cursors = std::make_shared<Cursors>();
-  // Clients of broadcast groups that are gone count for as long as their progress is kept.
-  const auto add = [cursors, from, to](const Subscription& reader) {
+  const auto cursors = std::make_shared<Cursors>(Cursors{.from = from, .awaited = AwaitedMessages(topic, from, to)});
+  if (topic.definition.deleted) return std::move(then)(&topic, *cursors);
+  // For --keep-unconsumed, clients of broadcast groups that are gone count for as long as their progress is kept.
+  const auto add = [&context = context_, cursors, from, to](const Subscription& reader) {
     if (!reader.in_use()) return;
-    cursors->resize(to - from, INT64_MAX);
+    std::vector<int64_t>& lowest = cursors->lowest;
+    lowest.resize(to - from, INT64_MAX);
     common::CountVisits(to - from);
-    for (size_t i = from; i < to; ++i) (*cursors)[i - from] = std::min((*cursors)[i - from], CursorIn(reader, i));
+    for (size_t i = from; i < to; ++i) lowest[i - from] = std::min(lowest[i - from], CursorIn(reader, i));
+    cursors->awaited.Add(context, reader);
   };
-  auto finish = [cursors, from, rewinds = std::move(rewinds), then = std::move(then)](const Topic* still) mutable {
-    for (size_t i = 0; still != nullptr && i < cursors->size(); ++i) {
-      if (still->queues[from + i]->rewinds != rewinds[i]) (*cursors)[i] = 0;  // the next check knows more
-    }
-    std::move(then)(still, *cursors);
-  };
+  auto finish = [cursors, then = std::move(then)](const Topic* still) mutable { std::move(then)(still, *cursors); };
   consumers_.ForEachOfTopicInSlices(topic.definition.topic_id, add, life_.Bind(std::move(finish)));
 }
 
@@ -130,7 +135,8 @@ void TopicRetention::CheckTopic(const Topic* topic, const Cursors& cursors) {
     life_.Post([this] { CheckNext(); });
   };
   const auto follows_a_reader = [&cursors](const auto& cut) {
-    return cut.first.queue < std::ssize(cursors) && cut.second >= cursors[static_cast<size_t>(cut.first.queue)];
+    return cut.first.queue < std::ssize(cursors.lowest) &&
+           cut.second >= cursors.lowest[static_cast<size_t>(cut.first.queue)];
   };
   if (std::none_of(cuts.begin(), cuts.end(), follows_a_reader))
     return removals_.Remove(cuts, Removals::Why::kRetention, life_.Bind(std::move(next)));
@@ -145,22 +151,40 @@ void TopicRetention::CheckTopic(const Topic* topic, const Cursors& cursors) {
   progress_.WhenKept(life_.Bind(std::move(remove)));
 }
 
-void TopicRetention::FindAwaited(index::QueueId queue, Done<int64_t> done) {
+void TopicRetention::FindAwaited(const Topic& topic,
+                                 absl::AnyInvocable<void(const Topic*, const AwaitedMessages&) &&> then) {
+  auto answer = [then = std::move(then)](const Topic* still, const Cursors& cursors) mutable {
+    std::move(then)(still, cursors.awaited);
+  };
+  FindCursors(topic, 0, topic.queues.size(), std::move(answer));
+}
+
+void TopicRetention::FindUnconsumed(index::QueueId queue, Done<int64_t> done) {
+  const Topic& topic = *context_.state.FindStoredTopic(queue.topic_id);
+  if (UnconsumedTime(context_, consumers_, topic) == absl::ZeroDuration())
+    return std::move(done)(topic.queues[static_cast<size_t>(queue.queue)]->counters.next);
+  FindInQueue(queue, &TopicRetention::UnconsumedFrom, std::move(done));
+}
+
+void TopicRetention::FindInQueue(index::QueueId queue, FirstOffset first, Done<int64_t> done) {
   const Topic& topic = *context_.state.FindStoredTopic(queue.topic_id);
   const auto number = static_cast<size_t>(queue.queue);
-  if (UnconsumedTime(context_, consumers_, topic) == absl::ZeroDuration())
-    return std::move(done)(topic.queues[number]->counters.next);
-  auto answer = [this, number, limits = topic.definition.retention, done = std::move(done)](
+  auto answer = [this, number, first, limits = topic.definition.retention, done = std::move(done)](
                     const Topic* still, const Cursors& cursors) mutable {
     // With other limits, everything may have to stay.
     if (still == nullptr || still->definition.retention != limits) return std::move(done)(0);
-    std::move(done)(AwaitedFrom(*still, number, cursors.empty() ? std::nullopt : std::optional(cursors.front())));
+    std::move(done)((this->*first)(*still, number, cursors));
   };
   FindCursors(topic, number, number + 1, std::move(answer));
 }
 
-absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, size_t queue,
-                                                    std::optional<int64_t> first) const {
+absl::StatusOr<int64_t> TopicRetention::KeptFrom(const Topic& topic, size_t queue, const Cursors& cursors) const {
+  FULMAR_ASSIGN_OR_RETURN(const int64_t unconsumed, UnconsumedFrom(topic, queue, cursors));
+  FULMAR_ASSIGN_OR_RETURN(const int64_t awaited, cursors.awaited.FirstIn(context_, topic, queue));
+  return std::min(unconsumed, awaited);
+}
+
+absl::StatusOr<int64_t> TopicRetention::UnconsumedFrom(const Topic& topic, size_t queue, const Cursors& cursors) const {
   const index::QueueCounters& counters = topic.queues[queue]->counters;
   const absl::Duration time = UnconsumedTime(context_, consumers_, topic);
   // Dead letters stay for the whole time. They wait before they have a reader, and one that was sent again is needed
@@ -168,6 +192,8 @@ absl::StatusOr<int64_t> TopicRetention::AwaitedFrom(const Topic& topic, size_t q
   const bool by_readers = readers_.KnowsAllOf(topic) && context_.NowMs() >= doubts_until_ms_ &&
                           !topic.definition.name.starts_with(index::kDeadLetterPrefix);
   if (time == absl::ZeroDuration()) return counters.next;
+  std::optional<int64_t> first;
+  if (!cursors.lowest.empty()) first = cursors.awaited.IsOutdated(topic, queue) ? 0 : cursors.lowest[queue - cursors.from];
   if (by_readers && !first.has_value() && InheritsFrom(topic).empty()) return counters.next;
   // The retries of a deleted topic are skipped, and needed again if it comes back.
   for (const Topic* const source : SourcesOfRetries(context_, topic)) {
@@ -188,13 +214,12 @@ absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, const Cursors& cur
   size_t budget = kSizedAtOnce;
   for (size_t i = 0; i < topic.queues.size(); ++i) {
     const Queue& queue = *topic.queues[i];
-    std::optional<int64_t> cursor;
-    if (!cursors.empty()) cursor = i < cursors.size() ? cursors[i] : 0;
-    FULMAR_ASSIGN_OR_RETURN(const int64_t end, AwaitedFrom(topic, i, cursor));
+    FULMAR_ASSIGN_OR_RETURN(const int64_t end, UnconsumedFrom(topic, i, cursors));
     int64_t first = queue.counters.min;
     if (const absl::Duration age = MaxAge(topic, queue); age > absl::ZeroDuration()) {
       FULMAR_ASSIGN_OR_RETURN(first, index.FindByTime(queue.id, queue.counters, context_.env.clock.Now() - age));
-      first = std::min(first, std::max(end, queue.counters.min));
+      FULMAR_ASSIGN_OR_RETURN(const int64_t kept, age == limits.time ? end : KeptFrom(topic, i, cursors));
+      first = std::min(first, std::max(kept, queue.counters.min));
       if (first > queue.counters.min) cuts[queue.id] = first;
     }
     if (limits.bytes > 0) {
@@ -225,7 +250,6 @@ absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, const Cursors& cur
   return false;
 }
 
-// A copy lies in a younger segment than the message did, and must not live longer for that.
 absl::Duration TopicRetention::MaxAge(const Topic& topic, const Queue& queue) const {
   const index::Retention& limits = topic.definition.retention;
   if (!queue.has_copies() || limits.latest_of_key) return limits.time;
@@ -234,7 +258,7 @@ absl::Duration TopicRetention::MaxAge(const Topic& topic, const Queue& queue) co
 
 void TopicRetention::FindKept(index::QueueId queue, Done<int64_t> done) {
   const Topic& topic = *context_.state.FindStoredTopic(queue.topic_id);
-  if (!topic.definition.retention.latest_of_key) return FindAwaited(queue, std::move(done));
+  if (!topic.definition.retention.latest_of_key) return FindInQueue(queue, &TopicRetention::KeptFrom, std::move(done));
   std::move(done)(topic.queues[static_cast<size_t>(queue.queue)]->counters.min);
 }
 

@@ -12,6 +12,7 @@
 #include "services/broker/groups/consumers.h"
 #include "services/broker/progress/progress_flusher.h"
 #include "services/broker/progress/topic_readers.h"
+#include "services/broker/retention/awaited_messages.h"
 #include "services/broker/retention/removals.h"
 #include "services/broker/retention/retention_pause.h"
 #include "services/broker/state/queue_bytes.h"
@@ -36,12 +37,14 @@ class TopicRetention {
 
   // Whether the topic has limits of its own, or copies from a time when one had. If none has, segments go as a whole.
   bool HasOwnRules(const Topic& topic) const;
-  // Both go through the readers of the queue's topic in slices; with few, they answer at once. The queue must exist,
+  // These go through the readers of the queue's topic in slices; with few, they answer at once. The queue must exist,
   // but may be gone by then. `done` does not come if this object ends before.
-  // Finds from where on a group has not consumed the messages, and they are young enough to wait for it.
-  void FindAwaited(index::QueueId queue, Done<int64_t> done);
+  // Finds from where on --keep-unconsumed keeps the messages, also against the topic's own limits.
+  void FindUnconsumed(index::QueueId queue, Done<int64_t> done);
   // Finds from where on they stay whatever the broker's limits say.
   void FindKept(index::QueueId queue, Done<int64_t> done);
+  // Finds what is awaited in all its queues. The topic is null if it is gone by then.
+  void FindAwaited(const Topic& topic, absl::AnyInvocable<void(const Topic*, const AwaitedMessages&) &&> then);
   // From here on they are younger than their topic's own time; the end of the queue if the topic has none.
   absl::StatusOr<int64_t> YoungFrom(index::QueueId queue) const;
   // The same, but only for a topic whose time is longer than the broker's.
@@ -56,13 +59,21 @@ class TopicRetention {
   static void Describe(ShardContext& context, const Topic& topic, TopicState& state);
 
  private:
-  // The lowest offset in each queue that a reader has not consumed; empty if there is no reader.
-  using Cursors = std::vector<int64_t>;
-  // Those of the queues [from, to), in slices. The topic is null if it is gone by then.
+  // Where the readers stand in the queues [from, to).
+  struct Cursors {
+    size_t from = 0;
+    // The lowest offset in each queue that any reader has not consumed; empty if there is no reader.
+    std::vector<int64_t> lowest;
+    AwaitedMessages awaited;
+  };
+  // Works in slices. The topic is null if it is gone by then.
   void FindCursors(const Topic& topic, size_t from, size_t to,
                    absl::AnyInvocable<void(const Topic*, const Cursors&) &&> then);
-  // `first`: the cursor of this queue.
-  absl::StatusOr<int64_t> AwaitedFrom(const Topic& topic, size_t queue, std::optional<int64_t> first) const;
+  absl::StatusOr<int64_t> UnconsumedFrom(const Topic& topic, size_t queue, const Cursors& cursors) const;
+  // Also from where on the server's limits spare the messages.
+  absl::StatusOr<int64_t> KeptFrom(const Topic& topic, size_t queue, const Cursors& cursors) const;
+  using FirstOffset = absl::StatusOr<int64_t> (TopicRetention::*)(const Topic&, size_t, const Cursors&) const;
+  void FindInQueue(index::QueueId queue, FirstOffset first, Done<int64_t> done);
 
   void Check();
   // Runs `then` once it is known whether the offset service answers.

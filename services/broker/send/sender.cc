@@ -70,8 +70,12 @@ std::string DedupDigest(const SendCommand& command, const NewMessage& message) {
   return digest;
 }
 
-absl::Status ClientError(const absl::Status& status) {
-  if (absl::IsResourceExhausted(status)) return errors::TooManyRequests(status.message());
+absl::Status ClientError(const ShardContext& context, const absl::Status& status) {
+  if (absl::IsResourceExhausted(status)) {
+    const std::string& ways = context.disk_claims.ways_to_room;
+    const bool is_full = !ways.empty() && !context.log->Stats().space.ok();
+    return errors::TooManyRequests(is_full ? absl::StrCat(status.message(), ". ", ways) : std::string(status.message()));
+  }
   if (absl::IsDataLoss(status)) return errors::InternalServerError(absl::StrCat("the storage of this shard failed: ", status.message()));
   // It is written here, and may be on other replicas: whoever leads next decides.
   if (absl::IsAborted(status)) return errors::SlavePersistenceTimeout(status.message());
@@ -79,12 +83,12 @@ absl::Status ClientError(const absl::Status& status) {
 }
 
 // The log has room for all or for none, so that a small one cannot overtake a large one that was refused.
-absl::Status CheckCopies(const log::ReplicatedLog& log, const SendCommand& command) {
+absl::Status CheckCopies(const ShardContext& context, const SendCommand& command) {
   constexpr uint64_t kAroundEach = 64;  // the record's header, and the key of a dedup window
   uint64_t bytes = 0;
   for (const NewMessage& message : command.messages) bytes += message.record.size() + kAroundEach;
-  const absl::Status room = log.CanAppend(bytes, log::AppendClass::kUser);
-  return room.ok() ? room : ClientError(room);
+  const absl::Status room = context.log->CanAppend(bytes, log::AppendClass::kUser);
+  return room.ok() ? room : ClientError(context, room);
 }
 
 // Producers of a topic that numbers its channels are told that number, because a subscriber can begin with it.
@@ -103,9 +107,9 @@ int64_t OffsetForProducer(ShardContext& context, uint32_t topic_id, uint64_t cha
 }
 
 // The last check before a send is appended.
-absl::Status EnterChain(const log::ReplicatedLog& log, const SendCommand& command) {
+absl::Status EnterChain(const ShardContext& context, const SendCommand& command) {
   if (command.chain == nullptr) return absl::OkStatus();
-  if (absl::Status room = CheckCopies(log, command); !room.ok() || command.chain->Enter(command.number_in_chain)) return room;
+  if (absl::Status room = CheckCopies(context, command); !room.ok() || command.chain->Enter(command.number_in_chain)) return room;
   return errors::HaNotAvailable("an earlier batch of this stream is not stored, and this one must not overtake it");
 }
 
@@ -224,6 +228,10 @@ void Sender::SendTo(Topic& topic, SendCommand&& command, Done<std::vector<SendOu
     context_.observer().OnSendRefused(command.messages.size());
     return std::move(done)(std::move(keyed));
   }
+  if (absl::Status room = context_.disk_claims.Admit(topic.definition.topic_id, *context_.log); !room.ok()) {
+    context_.observer().OnSendRefused(command.messages.size());
+    return std::move(done)(std::move(room));
+  }
   uint64_t bytes = 0;
   for (const NewMessage& message : command.messages) bytes += message.record.size();
   if (absl::Status over = context_.quotas.AdmitSend(topic.definition, command.client, command.messages.size(), bytes, absl::ToInt64Milliseconds(now));
@@ -239,8 +247,8 @@ void Sender::Place(Topic& topic, SendCommand&& command, Done<std::vector<SendOut
   if (absl::Status fits = CheckPlaces(topic, command, context_.options); !fits.ok()) return std::move(done)(std::move(fits));
   if (command.type == sent_as::kDelay || command.type == sent_as::kTransaction) return SendHeld(topic, std::move(command), std::move(done));
   if (Capacity::IsLimited(topic) && !IsRepeat(topic, command) && !capacity_.Admit(topic, command, done, Capacity::Needs::kPlace)) return;
-  if (absl::Status fit = command.are_copies ? CheckCopies(*context_.log, command) : absl::OkStatus(); !fit.ok()) return std::move(done)(std::move(fit));
-  if (absl::Status turn = EnterChain(*context_.log, command); !turn.ok()) {
+  if (absl::Status fit = command.are_copies ? CheckCopies(context_, command) : absl::OkStatus(); !fit.ok()) return std::move(done)(std::move(fit));
+  if (absl::Status turn = EnterChain(context_, command); !turn.ok()) {
     context_.observer().OnSendRefused(command.messages.size());
     return std::move(done)(std::move(turn));
   }
@@ -283,7 +291,7 @@ void Sender::AppendTogether(Topic& topic, SendCommand& command, Batch batch) {
   context_.log->AppendRun(run, topic.definition.durability, log::AppendClass::kUser,
                           [this, topic_id, term = context_.term, batch = std::move(batch)](const absl::StatusOr<log::RecordPlace>& first) mutable {
                             if (first.ok()) batch.Stored(context_, topic_id, first->position);
-                            else batch.Refused(context_, topic_id, term, ClientError(first.status()));
+                            else batch.Refused(context_, topic_id, term, ClientError(context_, first.status()));
                             batch.Answer(context_);
                           });
 }
@@ -349,7 +357,7 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
   // Asked first: a stored message without a handle would be sent again, and both would come.
   if (context_.state.newest_key() == nullptr) return std::move(done)(errors::HaNotAvailable("the shard has no key for handles yet"));
   if (Capacity::IsLimited(topic) && !IsRepeat(topic, command) && !capacity_.Admit(topic, command, done, Capacity::Needs::kHandle)) return;
-  if (absl::Status turn = EnterChain(*context_.log, command); !turn.ok()) {
+  if (absl::Status turn = EnterChain(context_, command); !turn.ok()) {
     context_.observer().OnSendRefused(command.messages.size());
     return std::move(done)(std::move(turn));
   }
@@ -405,8 +413,8 @@ void Sender::Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t du
   held.message = record;
   held.dated = context.state.format_version() >= kFormatWithLastingFilters;
   context.log->Append(log::RecordType::kHeldMessage, EncodeHeldMessage(held), log::Durability::kSync, log::AppendClass::kUser,
-                       [id_at_zero = IdOfHeld(held, {}), done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
-                         if (!place.ok()) return std::move(done)(ClientError(place.status()));
+                       [&context, id_at_zero = IdOfHeld(held, {}), done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
+                         if (!place.ok()) return std::move(done)(ClientError(context, place.status()));
                          std::move(done)(Placed{.queue = -1, .offset = id_at_zero + place->position.value});
                        });
 }
@@ -431,7 +439,7 @@ void Sender::Append(ShardContext& context, Topic& topic, Queue& queue, std::stri
                     absl::AnyInvocable<void(absl::StatusOr<Placed>) &&> done) {
   // Asked first, so that what is refused at once takes no offset.
   if (absl::Status status = context.log->CanAppend(record.size() + BytesForNumber(topic), log::AppendClass::kUser); !status.ok()) {
-    return std::move(done)(ClientError(status));
+    return std::move(done)(ClientError(context, status));
   }
   Placed placed{.queue = queue.id.queue, .offset = queue.projected++};
   if (topic.definition.numbers_channels) {
@@ -448,7 +456,7 @@ void Sender::Append(ShardContext& context, Topic& topic, Queue& queue, std::stri
                         // Refused while it waited (the disk filled): so was all that waited behind it, and nothing was taken
                         // since. The offset is given again, else the queue would have a hole.
                         if (context.term == term) context.state.TakeBack(id, placed.offset);
-                        std::move(done)(ClientError(place.status()));
+                        std::move(done)(ClientError(context, place.status()));
                       });
 }
 

@@ -189,7 +189,7 @@ bool Acknowledgements::RepeatIfLate(const Target& target, const ClientRef& clien
     from = std::min(order->counts().began, queue.reset_mark.offset().value_or(INT64_MAX));
   }
   if (!from || !order->RepeatAfter(handle.offset, std::max({*from, queue.queue.counters.min, queue.queue.doomed_below}), context_.NowMs())) return false;
-  ++queue.queue.rewinds;
+  queue.queue.NoteRewind(queue.progress.cursor());
   changes_.Changed(queue);
   return true;
 }
@@ -248,6 +248,7 @@ void Acknowledgements::Ack(const AckCommand& command, Done<std::vector<absl::Sta
   const auto acknowledged = static_cast<uint64_t>(std::ranges::count_if(acked.statuses, [](const absl::Status& status) { return status.ok(); }));
   if (acknowledged > 0) {
     acked.subscription->activity.NoteSettlement(now_ms);
+    consumers_.NoteUse(*acked.subscription);
     context_.observer().OnAcknowledged(acked.subscription->topic_name(), acked.subscription->group_name(), acknowledged);
   }
   // A client that has got no refusal yet tells the next leader of its late listener, too.

@@ -9,8 +9,8 @@ namespace fulmar::broker {
 
 absl::Status QueueBytes::Count(const index::QueueIndex& index, const Queue& queue, size_t& budget) {
   constexpr size_t kReadAtOnce = 1024;
-  if (end_ < queue.counters.min || end_ > queue.counters.next || edits_ != queue.edits) *this = {};
-  edits_ = queue.edits;
+  if (end_ < queue.counters.min || end_ > queue.counters.next || compactions_ != queue.compactions) *this = {};
+  compactions_ = queue.compactions;
   if (end_ == 0) {
     end_ = queue.counters.min;
     first_step_ = StepAt(end_);
@@ -47,6 +47,13 @@ absl::StatusOr<uint64_t> QueueBytes::From(const index::QueueIndex& index, const 
                           index.Read(queue.id, offset, summed ? step * kStep : end_, static_cast<size_t>(kStep)));
   for (const index::QueueEntry& entry : entries) bytes += entry.length;
   return bytes;
+}
+
+absl::StatusOr<uint64_t> QueueBytes::Between(const index::QueueIndex& index, const Queue& queue, int64_t from,
+                                             int64_t to) const {
+  FULMAR_ASSIGN_OR_RETURN(const uint64_t all, From(index, queue, from));
+  FULMAR_ASSIGN_OR_RETURN(const uint64_t later, From(index, queue, to));
+  return all - std::min(all, later);
 }
 
 }  // namespace fulmar::broker

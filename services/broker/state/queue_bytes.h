@@ -12,7 +12,7 @@
 
 namespace fulmar::broker {
 
-// How large the messages of one queue are together, from any offset on. Only topics with a limit in bytes have one.
+// How large the messages of one queue are together, from any offset on.
 // Memory: 8 bytes for 256 messages. Cost: 0.3 µs a message, once; a question reads up to 256 entries of the index.
 class QueueBytes {
  public:
@@ -21,13 +21,15 @@ class QueueBytes {
   absl::Status Count(const index::QueueIndex& index, const Queue& queue, size_t& budget);
   // Of the counted messages from `offset` on, which is not below the queue's first.
   absl::StatusOr<uint64_t> From(const index::QueueIndex& index, const Queue& queue, int64_t offset) const;
+  // The same for the offsets [from, to).
+  absl::StatusOr<uint64_t> Between(const index::QueueIndex& index, const Queue& queue, int64_t from, int64_t to) const;
 
  private:
   static constexpr int64_t kStep = 256;
   static int64_t StepAt(int64_t offset) { return (offset + kStep - 1) / kStep; }
   void CountTo(int64_t end);
 
-  uint64_t edits_ = 0;         // of the queue, when counting began
+  uint64_t compactions_ = 0;   // of the queue, when counting began
   int64_t end_ = 0;            // counted up to here
   uint64_t total_ = 0;         // of everything ever counted
   int64_t first_step_ = 0;     // of sums_.front()

@@ -625,12 +625,12 @@ int64_t ShardState::look_ups_owed() const {
          added_.dedup_keys + 2 * channels_.rows_written();
 }
 
-absl::StatusOr<bool> ShardState::Trim(LogPosition begin, TrimPlace& at, size_t max, absl::FunctionRef<void(Queue&)> on_moved) {
+absl::StatusOr<bool> ShardState::Trim(LogPosition begin, TrimPlace& at, size_t max, absl::FunctionRef<void(Queue&)> on_moved, MayTrim may_trim) {
   if (!std::exchange(at.has_begun, true)) WritePendingChannels();
   if (!damage().ok()) return damage();
   batch_.Clear();
   size_t left = max;
-  if (!at.queues_done) ReportDamage(TrimQueues(begin, at, left, on_moved));
+  if (!at.queues_done) ReportDamage(TrimQueues(begin, at, left, on_moved, may_trim));
   if (at.queues_done && !at.progress_done) TrimProgress(begin, at, left);
   if (at.progress_done && !at.channels_done) {
     const absl::StatusOr<bool> trimmed = channels_.Trim(begin, at.channels, batch_);
@@ -644,12 +644,12 @@ absl::StatusOr<bool> ShardState::Trim(LogPosition begin, TrimPlace& at, size_t m
   return done;
 }
 
-absl::Status ShardState::TrimQueues(LogPosition begin, TrimPlace& at, size_t& left, absl::FunctionRef<void(Queue&)> on_moved) {
+absl::Status ShardState::TrimQueues(LogPosition begin, TrimPlace& at, size_t& left, absl::FunctionRef<void(Queue&)> on_moved, MayTrim may_trim) {
   const common::SliceBudget budget;  // `on_moved` visits all groups of a queue
   for (auto it = queues_.lower_bound(at.queue); it != queues_.end();) {
     Queue& queue = *it->second;
     if (at.queue != queue.id) at = {.has_begun = true, .queue = queue.id};
-    if (left == 0 || budget.spent()) return absl::OkStatus();
+    if (left == 0 || budget.spent() || !may_trim(queue)) return absl::OkStatus();
     FULMAR_ASSIGN_OR_RETURN(const bool done, queue.has_copies() ? TrimCarried(queue, begin, at, left, on_moved) : TrimEntries(queue, begin, left, on_moved));
     if (!done) return absl::OkStatus();
     TrimNewestInGroup(queue, begin);

@@ -1,6 +1,7 @@
 #ifndef FULMAR_BROKER_STATE_SHARD_STATE_H_
 #define FULMAR_BROKER_STATE_SHARD_STATE_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -20,6 +21,7 @@
 #include "services/broker/state/given_numbers.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/held_messages.h"
+#include "services/broker/state/oldest_records.h"
 #include "services/broker/state/open_block.h"
 #include "services/broker/state/receipt_handle.h"
 #include "services/broker/state/recent_entries.h"
@@ -65,10 +67,17 @@ struct Queue {
   // until the segments of those messages go.
   int64_t indexed_from = -1;
   LogPosition newest_copy;  // of the messages that were carried to the head of the log; 0: the log has none
+  OldestRecords oldest_records;
+  uint64_t compactions = 0;  // grows when messages in its middle go
   uint64_t edits = 0;       // grows when entries change or go: whoever keeps some in memory reads them again
   uint64_t rewinds = 0;     // grows when a reader is put back, or is new and has messages: who has looked at the readers has missed that
   int64_t doomed_below = 0;  // the leader has decided to remove the messages below it, and a reset stops there
+  int64_t unawaited_below = 0;  // leader only: nobody waits for the messages below it (retention/awaited_messages.h)
 
+  void NoteRewind(int64_t offset) {
+    ++rewinds;
+    unawaited_below = std::min(unawaited_below, offset);
+  }
   bool has_copies() const { return newest_copy.value != 0; }
   bool has_groups() const { return groups != nullptr; }
   GroupsOfQueue& EnsureGroups() { return groups != nullptr ? *groups : *(groups = std::make_unique<GroupsOfQueue>()); }
@@ -177,7 +186,10 @@ class ShardState {
     ProgressId progress;
     std::string channels = {};
   };
-  absl::StatusOr<bool> Trim(LogPosition begin, TrimPlace& at, size_t max, absl::FunctionRef<void(Queue&)> on_moved);
+  // A slice ends early at a queue for which `may_trim` returns false.
+  using MayTrim = absl::FunctionRef<bool(const Queue&)>;
+  absl::StatusOr<bool> Trim(LogPosition begin, TrimPlace& at, size_t max, absl::FunctionRef<void(Queue&)> on_moved,
+                            MayTrim may_trim = [](const Queue&) { return true; });
   // Grows with everything that this process applies, by the look-ups that retention will need to remove it again.
   int64_t look_ups_owed() const;
   // Not OK: the index holds what the log cannot have told it. From then on nothing is applied and nothing written, for it would only make
@@ -222,6 +234,7 @@ class ShardState {
   // The deletion of its group or topic is on its way through the log: a copy behind that would stay for ever.
   bool IsEnding(const index::SubscriptionId& id) const;
   uint32_t format_version() const { return format_.version(); }
+  const common::GrowingMap<index::QueueId, std::unique_ptr<Queue>>& all_queues() const { return queues_; }
   int64_t queues() const { return static_cast<int64_t>(queues_.size()); }
   uint64_t definitions_version() const { return definitions_version_; }
   const index::QueueIndex& index() const { return index_; }
@@ -319,7 +332,7 @@ class ShardState {
   void TrimNewestInGroup(Queue& queue, LogPosition begin);
   absl::StatusOr<int64_t> IndexedFrom(Queue& queue) const;
   // The parts of Trim(). They take the look-ups that they make from `left`.
-  absl::Status TrimQueues(LogPosition begin, TrimPlace& at, size_t& left, absl::FunctionRef<void(Queue&)> on_moved);
+  absl::Status TrimQueues(LogPosition begin, TrimPlace& at, size_t& left, absl::FunctionRef<void(Queue&)> on_moved, MayTrim may_trim);
   void TrimProgress(LogPosition begin, TrimPlace& at, size_t& left);
   // Of a queue without copies. True: the queue is done.
   absl::StatusOr<bool> TrimEntries(Queue& queue, LogPosition begin, size_t& left, absl::FunctionRef<void(Queue&)> on_moved);

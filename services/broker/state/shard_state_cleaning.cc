@@ -53,7 +53,10 @@ absl::Status ShardState::ApplyRemoved(const log::AppliedRecord& record) {
   for (const MessagesRemoved::Message& message : removed.messages) {
     entries_.Forget(removed.queue, {.offset = message.offset, .group = message.group});
   }
-  if (const auto queue = queues_.find(removed.queue); queue != queues_.end()) queue->second->Edited();
+  if (const auto queue = queues_.find(removed.queue); queue != queues_.end()) {
+    queue->second->Edited();
+    ++queue->second->compactions;
+  }
   return absl::OkStatus();
 }
 
@@ -61,18 +64,23 @@ absl::StatusOr<bool> ShardState::TrimCarried(Queue& queue, LogPosition begin, Tr
                                              absl::FunctionRef<void(Queue&)> on_moved) {
   // It takes the rest of the slice. An entry costs twice as much as elsewhere, because it has no range deletion.
   const size_t max_entries = std::exchange(left, 0) * kEntriesPerLookUp / 2;
+  const int64_t from = at.some_stay ? queue.oldest_records.NextBelow(at.offset, begin) : at.offset;
   FULMAR_ASSIGN_OR_RETURN(const std::vector<index::QueueEntry> entries,
-                          index_.Read(queue.id, at.offset, queue.counters.next, max_entries));
+                          index_.Read(queue.id, from, queue.counters.next, max_entries));
   const bool at_end = entries.size() < max_entries;
   at.offset = at_end ? queue.counters.next : entries.back().offset + 1;
   int64_t first = at.offset;
+  LogPosition oldest{INT64_MAX};
   for (const index::QueueEntry& entry : entries) {
     if (entry.record() < begin) {
       entries_.Forget(queue.id, entry);
     } else {
       first = std::min(first, entry.offset);
+      oldest = std::min(oldest, entry.record());
     }
   }
+  if (!at.some_stay) queue.oldest_records.ForgetBelow(first);
+  if (!at_end && first < at.offset) queue.oldest_records.Note(from, at.offset, oldest);
   FULMAR_RETURN_IF_ERROR(entries_.Finish(index_format_));
   if (!at.some_stay && first > queue.counters.min) {
     queue.counters.min = first;
@@ -84,6 +92,7 @@ absl::StatusOr<bool> ShardState::TrimCarried(Queue& queue, LogPosition begin, Tr
   if (!at_end && entries.back().position < begin) return false;
   if (queue.newest_copy < begin) {
     queue.newest_copy = {};
+    queue.oldest_records = {};
     batch_.Delete(index::QueueCarriedKey(queue.id));
   }
   return true;

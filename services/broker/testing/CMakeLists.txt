@@ -33,6 +33,9 @@ endforeach()
 # Retention and overflow of single topics.
 fulmar_test(shard_limits_test HOT SRCS models/shard_capacity_model_test.cc models/shard_cleaning_model_test.cc shard_cleaning_test.cc shard_topic_limits_test.cc DEPS fulmar_shard_world)
 
+# The server's retention spares what somebody waits for.
+fulmar_test(shard_awaited_test SRCS ../retention/awaited_messages_test.cc ../retention/overdue_backlogs_test.cc DEPS fulmar_shard_world)
+
 # Logs that were shortened; topics that keep messages for longer than the broker.
 fulmar_test(shard_history_test SRCS ../progress/history_check_test.cc shard_long_retention_test.cc shard_lost_held_test.cc DEPS fulmar_shard_world)
 

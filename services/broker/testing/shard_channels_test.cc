@@ -135,8 +135,26 @@ TEST_F(ChannelsTest, AVanishedSubscriberHasItsChannelsAgainWithItsFirstCall) {
   EXPECT_THAT(Read("x"), ElementsAre("a-1"));
 }
 
-TEST_F(ChannelsTest, TheRemovalOfWhatAVanishedSubscriberWantedIsALoss) {
+TEST_F(ChannelsTest, OnlyAChannelWithASubscriberOutlastsTheRetention) {
   options.retention_time = absl::Minutes(5);
+  definitions.topics.begin()->second.queues = 1;
+  Begin();
+  Ok(Add("x", {"a"}));
+  alive = {};
+  Say({"nobody-1", "a-1", "a-2"});
+  FillLog();
+  Crash();
+
+  Pass(absl::Minutes(10));
+
+  EXPECT_GT(Status().log.begin.value, 0);
+  Ok(Add("y", {"nobody"}));
+  EXPECT_THAT(Read("y"), IsEmpty());
+  EXPECT_THAT(Read("x"), ElementsAre("a-1", "a-2"));
+}
+
+TEST_F(ChannelsTest, TheRemovalOfWhatAVanishedSubscriberWantedIsALoss) {
+  options.retention_time = options.retention_keep_unconsumed = absl::Minutes(5);
   Begin();
   Ok(Add("x", {"a"}));
   alive = {};

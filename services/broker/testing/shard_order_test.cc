@@ -532,7 +532,7 @@ TEST_F(ShardOrderTest, OthersFlowPastThousandsOfWaitingMessagesForAnHour) {
 
 TEST_F(ShardOrderTest, RetentionTakesWaitingMessagesAndTheirRowsInTheIndex) {
   world.options.log.segment_bytes = 64 << 10;
-  world.options.retention_time = absl::Hours(1);
+  world.options.retention_time = world.options.retention_keep_unconsumed = absl::Hours(1);
   world.Start();
   const std::string filler(2000, 'x');
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(Send({absl::StrCat("a-", i, "-", filler)}).ok());

@@ -207,7 +207,7 @@ TEST_F(ShardRacesTest, RoomThatADeadLetterFreesWakesAParkedReceive) {
 TEST_F(ShardRacesTest, RoomThatRetentionFreesWakesAParkedReceive) {
   world.options.max_in_flight_per_group = 1;
   world.options.log.segment_bytes = 64 << 10;
-  world.options.retention_time = absl::Hours(1);
+  world.options.retention_time = world.options.retention_keep_unconsumed = absl::Hours(1);
   world.options.max_wait = absl::Hours(10);
   world.Start();
   ASSERT_TRUE(world.Send("t", {"old"}).ok());

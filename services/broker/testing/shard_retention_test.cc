@@ -74,6 +74,7 @@ TEST_F(ShardRetentionTest, ASizeBoundRemovesTheOldestFirst) {
 }
 
 TEST_F(ShardRetentionTest, AGroupThatWasTooSlowGoesOnBehindTheLossAndItIsCounted) {
+  world.options.retention_keep_unconsumed = absl::Hours(1);
   world.Start();
   Fill("t", 2);
   const auto received = world.Receive("t", "slow");
@@ -110,7 +111,7 @@ TEST_F(ShardRetentionTest, ARebuiltIndexIsByteEqualAlsoWhenTheSegmentInWhichTheT
   world.Start();
   ASSERT_TRUE(world.Send("quiet", {"only one"}).ok());  // all its messages will be gone, its counters must not
   Fill("t", 2);
-  ASSERT_TRUE(world.Receive("t", "g").ok());
+  ASSERT_FALSE(world.Drain("t", "g").empty());
   world.scheduler.RunFor(absl::Hours(3));
   Fill("t", 2);
   world.scheduler.RunFor(absl::Minutes(1));
@@ -139,6 +140,7 @@ TEST_F(ShardRetentionTest, AnEmptyQueueGoesOnCountingAfterARebuild) {
 }
 
 TEST_F(ShardRetentionTest, HandlesStayGoodWhenTheSegmentWithTheirKeyIsGone) {
+  world.options.retention_keep_unconsumed = absl::Hours(1);
   world.Start();
   Fill("t", 2);
   world.scheduler.RunFor(absl::Hours(3));

@@ -169,7 +169,22 @@ TEST_F(ShardStepsTest, OpenTransactionsAreCheckedAndCarriedInBoundedSteps) {
   EXPECT_EQ(world.Status().undecided_transactions, kStored);
 }
 
+TEST_F(ShardStepsTest, RetentionMeasuresAndCarriesABacklogInBoundedSteps) {
+  world.Start();
+  Store("ordered", kStored);
+  ASSERT_TRUE(world.Receive("ordered", "stuck").ok());
+  const LogPosition end = Seal();
+  Store("once", 5 * kStored);
+
+  ExpectRemovedInBoundedSteps();
+
+  EXPECT_GE(world.Status().log.begin, end);
+  EXPECT_EQ(world.Status().overdue_backlogs.at(0).messages, uint64_t{kStored});
+  EXPECT_EQ(world.counts.lost, 0U);
+}
+
 TEST_F(ShardStepsTest, RetentionRemovesMessageGroupsInBoundedStepsAndCountsTheLoss) {
+  world.options.retention_keep_unconsumed = kRetention;
   world.Start();
   Store("ordered", kStored);
   ASSERT_TRUE(world.Receive("ordered", "stuck").ok());

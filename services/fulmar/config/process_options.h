@@ -257,9 +257,11 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
          "Number of questions that reach a producer. After them, the message is parked until somebody decides with fulmarctl "      \
          "transaction.")                                                                                                            \
   OPTION(absl::Duration, retention_time, absl::Hours(72), AtLeast(absl::Seconds(1)), kRestart,                                      \
-         "Messages older than this are deleted, unless their topic keeps them for longer.")                                         \
+         "Messages older than this are deleted, unless a group waits for them or their topic keeps them for longer.")               \
   OPTION(int64_t, retention_bytes, 0, AtLeast(int64_t{0}), kRestart,                                                                \
-         "Maximum size of the log. Above it, the oldest segments are deleted. 0: no limit.")                                        \
+         "Size of the log above which its oldest messages are deleted, unless a group waits for them. 0: no limit.")                \
+  OPTION(absl::Duration, retention_keep_unconsumed, absl::ZeroDuration(), AtLeast(absl::ZeroDuration()), kRestart,                  \
+         "From this age on, the two limits above also delete messages that a group waits for, as RocketMQ does. 0: never.")         \
   OPTION(absl::Duration, retention_check_interval, absl::Seconds(30), Between(absl::Milliseconds(10), absl::Hours(1)), kRestart,    \
          "How often the server looks for messages to delete.")                                                                      \
   OPTION(int64_t, disk_warn_bytes, 1024_MiB, AtLeast(int64_t{0}), kRestart,                                                         \

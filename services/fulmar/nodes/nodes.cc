@@ -165,6 +165,7 @@ broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
   out.transaction_max_checks = in.transaction_max_checks;
   out.retention_time = in.retention_time;
   out.retention_bytes = static_cast<uint64_t>(in.retention_bytes);
+  out.retention_keep_unconsumed = in.retention_keep_unconsumed;
   out.retention_check_interval = in.retention_check_interval;
   out.index_format = in.index_format == "auto" ? 0 : static_cast<uint32_t>(in.index_format.front() - '0');
   out.trace_bytes = static_cast<uint64_t>(in.trace_bytes);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 
 #include "services/common/threads/long_work.h"
 
@@ -245,6 +246,16 @@ void ShardMetrics::Show(const broker::ShardStatus& status, const std::vector<bro
   index_format_.Set(status.index_format);
   index_format_refused_.Set(static_cast<double>(status.index_format_refused_for));
   index_healthy_.Set(status.index.healthy ? 1 : 0);
+
+  const std::vector<MetricLabels> were_overdue = std::exchange(shown_overdue_, {});
+  for (const broker::OverdueBacklog& backlog : status.overdue_backlogs) {
+    const MetricLabels& labels = shown_overdue_.emplace_back(MetricLabels{{"topic", backlog.topic}, {"group", backlog.group}});
+    metrics_.AddGauge("fulmar_broker_group_overdue_bytes", "Bytes of messages that stay beyond the server's retention because the group waits for them. Only the hundred largest are shown.", labels)
+        .Set(static_cast<double>(backlog.bytes));
+  }
+  for (const MetricLabels& labels : were_overdue) {
+    if (std::ranges::count(shown_overdue_, labels) == 0) metrics_.Remove("fulmar_broker_group_overdue_bytes", labels);
+  }
 
   // Several groups may share the series "other": add up first.
   std::map<MetricLabels, broker::GroupLag> sums;

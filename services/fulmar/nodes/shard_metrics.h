@@ -169,7 +169,7 @@ class ShardMetrics final : public broker::ShardObserver {
   common::Gauge& index_format_;
   common::Gauge& index_format_refused_;
   common::Gauge& index_healthy_;
-  std::vector<common::MetricLabels> shown_lags_;
+  std::vector<common::MetricLabels> shown_lags_, shown_overdue_;
 };
 
 }  // namespace fulmar

@@ -189,6 +189,8 @@ struct LogStats {
   uint64_t appended_records = 0, appended_bytes = 0, syncs = 0;
   absl::Time last_time;     // of the last entry
   uint64_t room_bytes = 0;  // what internal records can still take; it is known only with LogOptions::keeps_room_to_clean
+  LogPosition local_begin;               // the segments below have moved to object storage
+  uint64_t free_for_users = INT64_MAX;   // what user records can still take, as of the last second
   bool space_exhausted = false;
   bool space_low = false;  // below Watermarks::warn
   absl::Status space;  // why user records are refused, when disks are full: this replica's, or those of too many others

@@ -67,10 +67,18 @@ uint64_t SpaceKeeper::FreeToLog() const {
 // row that are all still needed, because a copy is 18 bytes longer than its message: a 32nd of 576 bytes.
 uint64_t SpaceKeeper::KeptToClean() const {
   if (!options_.keeps_room_to_clean) return 0;
-  const int64_t begin =
-      std::max(segments_.oldest().header.base.value, env_.far == nullptr ? 0 : env_.far->below.load());
-  const int64_t on_disk = std::max<int64_t>(0, segments_.open().end.value - begin);
+  const int64_t on_disk = std::max<int64_t>(0, segments_.open().end.value - LocalBegin().value);
   return static_cast<uint64_t>(std::min(on_disk, options_.segment_bytes) * 3 / 2 + on_disk / 32);
+}
+
+LogPosition SpaceKeeper::LocalBegin() const {
+  return {std::max(segments_.oldest().header.base.value, env_.far == nullptr ? 0 : env_.far->below.load())};
+}
+
+uint64_t SpaceKeeper::FreeForUsers(uint64_t free_bytes) const {
+  const auto beyond = [](uint64_t bytes, uint64_t kept) { return bytes - std::min(bytes, kept); };
+  const uint64_t of_log = beyond(beyond(free_bytes, options_.watermarks.protect) + spare_bytes(), KeptToClean());
+  return options_.watermarks.refuse == 0 ? of_log : std::min(of_log, beyond(free_bytes, options_.watermarks.refuse));
 }
 
 uint64_t SpaceKeeper::Room() const {

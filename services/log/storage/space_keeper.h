@@ -68,6 +68,10 @@ class SpaceKeeper : private OwnedTasks {
   // What is kept for cleaning, and what internal records can still take.
   uint64_t KeptToClean() const;
   uint64_t Room() const;
+  // What user records can still take if the disk has so many free bytes.
+  uint64_t FreeForUsers(uint64_t free_bytes) const;
+  // Where the segments begin that are on this disk.
+  LogPosition LocalBegin() const;
 
  private:
   void MakeSpare();

@@ -152,6 +152,7 @@ class CleaningModel {
     if (limits.latest_of_key) return !IsReplaced(topic, i);
     if (limits.unconsumed > absl::ZeroDuration()) return !topic.messages[i].consumed;
     if (limits.messages > 0 && i + limits.messages < topic.messages.size()) return false;
+    if (limits == index::Retention() && !topic.messages[i].consumed) return true;
     const absl::Duration age = world_.clock.Now() - topic.messages[i].sent + absl::Milliseconds(1);
     return age < (limits.time > absl::ZeroDuration() ? limits.time : kBrokerKeeps);
   }
@@ -226,6 +227,7 @@ class CleaningModel {
   void Settle() {
     world_.scheduler.RunFor(absl::Seconds(31));                                // what a crash left out is visible again
     for (const char* const name : {"keyed", "ordered"}) ConsumeTheRest(name);  // messages in work are not compacted
+    ConsumeTheRest("plain");                                                   // nor does the broker remove awaited ones
     world_.scheduler.RunFor(absl::Seconds(20));
     int64_t alive = 0;
     for (const auto& [name, topic] : topics_) alive += Compare(name, /*settled=*/true);

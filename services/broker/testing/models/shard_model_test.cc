@@ -170,7 +170,7 @@ void ModelRun::Build() {
   options.priority_age_step = absl::Seconds(5);
   options.index_flush_interval = absl::Seconds(1 + Below(30));
   if (retention_) {
-    options.retention_time = absl::Minutes(2);
+    options.retention_time = options.retention_keep_unconsumed = absl::Minutes(2);
     options.retention_check_interval = absl::Seconds(10);
   }
 

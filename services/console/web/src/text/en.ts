@@ -310,6 +310,8 @@ export const en = {
     removing: "Messages are removed",
     giving_up: "Messages are given up",
     more_topics: "Messages need attention",
+    backlog_overdue: "A backlog outlasts the retention",
+    dead_letters_overdue: "Dead letters outlast the retention",
     parked_transactions: "Transactions wait",
     overdue_transactions: "Transactions stay open",
     merge_unfinished: "A merge has not ended",

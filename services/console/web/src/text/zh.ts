@@ -259,6 +259,8 @@ export const zh: typeof en = {
     removing: "消息被清理",
     giving_up: "消息被放弃",
     more_topics: "消息需要处理",
+    backlog_overdue: "积压超出保留期限",
+    dead_letters_overdue: "死信超出保留期限",
     parked_transactions: "事务待处理",
     dead_letters: "死信待处理",
     measuring: "原因未明",

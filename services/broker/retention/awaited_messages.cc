@@ -1,0 +1,85 @@
+#include "services/broker/retention/awaited_messages.h"
+
+#include <algorithm>
+
+#include "services/broker/api/redrive_group.h"
+#include "services/broker/base/retry_topics.h"
+#include "services/broker/groups/backlog.h"
+#include "services/common/base/status.h"
+
+namespace fulmar::broker {
+
+bool IsLook(const ShardContext& context, const Subscription& reader) {
+  if (reader.activity.is_used()) return false;
+  const auto* const stored = context.state.subscriptions().FindLive(reader.group->definition, reader.topic_id);
+  return stored != nullptr && stored->is_look;
+}
+
+bool Awaits(const ShardContext& context, const Subscription& reader) {
+  return reader.in_use() && (reader.instance == nullptr ? !IsLook(context, reader) : reader.instance->here);
+}
+
+int64_t FirstAwaitedBy(const Subscription& reader, size_t queue) {
+  const SubscribedQueue* const own = reader.queues().Find(static_cast<int64_t>(queue));
+  if (own == nullptr) return 0;
+  if (reader.channels() == nullptr) return own->progress.cursor();
+  return reader.channels()->loads_from ? 0 : own->progress.channels()->FirstWanted();
+}
+
+std::string_view OwnerOf(const Topic& topic) {
+  const std::string_view name = topic.definition.name;
+  for (const std::string_view prefix : {index::kDeadLetterPrefix, index::kRetryPrefix}) {
+    if (name.starts_with(prefix)) return name.substr(prefix.size());
+  }
+  return {};
+}
+
+bool ReadsForOwner(const Subscription& reader) {
+  if (reader.topic_name().starts_with(index::kDeadLetterPrefix)) return IsRedriveGroup(reader.group_name());
+  return reader.group_name() == OwnerOf(*reader.topic);
+}
+
+absl::Duration LongestWait(const ShardContext& context, const Topic& topic) {
+  const auto unless_unset = [](absl::Duration time, absl::Duration otherwise) {
+    return time > absl::ZeroDuration() ? time : otherwise;
+  };
+  const absl::Duration of_server = unless_unset(context.options.retention_keep_unconsumed, absl::InfiniteDuration());
+  return std::min(unless_unset(topic.definition.retention.unconsumed, of_server),
+                  unless_unset(topic.definition.message_ttl, absl::InfiniteDuration()));
+}
+
+AwaitedMessages::AwaitedMessages(const Topic& topic, size_t from, size_t to)
+    : from_(from), cursors_(to - from, INT64_MAX) {
+  for (size_t i = from; i < to; ++i) rewinds_.push_back(topic.queues[i]->rewinds);
+}
+
+bool AwaitedMessages::IsOutdated(const Topic& topic, size_t queue) const {
+  return queue - from_ >= rewinds_.size() || topic.queues[queue]->rewinds != rewinds_[queue - from_];
+}
+
+void AwaitedMessages::Add(const ShardContext& context, const Subscription& reader) {
+  if (!Awaits(context, reader)) return;
+  has_owner_ = has_owner_ || ReadsForOwner(reader);
+  for (size_t i = 0; i < cursors_.size(); ++i) cursors_[i] = std::min(cursors_[i], FirstAwaitedBy(reader, from_ + i));
+}
+
+absl::StatusOr<int64_t> AwaitedMessages::FirstIn(ShardContext& context, const Topic& topic, size_t queue) const {
+  Queue& of = *topic.queues[queue];
+  // A deleted topic has no readers, but comes back with them.
+  const bool awaits_all =
+      topic.definition.deleted || (!has_owner_ && !OwnerOf(topic).empty()) || IsOutdated(topic, queue);
+  int64_t first = awaits_all ? 0 : cursors_[queue - from_];
+  // The retries of a deleted topic are skipped, and needed again if it comes back.
+  for (const Topic* const source : SourcesOfRetries(context, topic))
+    first = std::min(first, OffsetInNote(context, {source->definition.topic_id, of.id}).value_or(first));
+  first = std::clamp(first, of.counters.min, of.counters.next);
+  const absl::Duration wait = LongestWait(context, topic);
+  if (first < of.counters.next && wait != absl::InfiniteDuration()) {
+    common::CountVisits(4 * common::kVisitsPerLookUp);
+    const index::QueueCounters rest{.next = of.counters.next, .min = first};
+    FULMAR_ASSIGN_OR_RETURN(first, context.state.index().FindByTime(of.id, rest, context.env.clock.Now() - wait));
+  }
+  return of.unawaited_below = first;
+}
+
+}  // namespace fulmar::broker

@@ -1,0 +1,281 @@
+// The server's limits of time and size remove only what nobody waits for.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+
+#include "services/broker/api/redrive_group.h"
+#include "services/broker/testing/retention_world.h"
+
+namespace fulmar::broker {
+namespace {
+
+using testing::IsEmpty;
+using testing::SizeIs;
+
+class AwaitedMessagesTest : public RetentionWorld {
+ protected:
+  absl::StatusOr<std::vector<Delivered>> Look(const std::string& group) {
+    return Receive("orders", group, {.client = {.client_id = "tool", .guest = ClientRef::Guest::kLooks}});
+  }
+  absl::Status Rewind(const std::string& group) {
+    return Do([&](DoneStatus done) { shard->ResetGroupOffset(group, "orders", {}, std::move(done)); });
+  }
+  void MakeDeadLetters(int count) {
+    definitions.groups["billing"] = {.name = "billing", .version = 1, .retry = {.max_attempts = 1}};
+    Start();
+    for (int i = 0; i < count; ++i) {
+      SendLarge("orders", 1);
+      ASSERT_EQ(Forward("orders", "billing", Receive("orders", "billing").value().at(0).receipt_handle),
+                absl::OkStatus());
+    }
+  }
+};
+
+TEST_F(AwaitedMessagesTest, ABacklogOutlastsTheTimeAndTheLossOfTheIndexWhileItsSegmentsGo) {
+  Start();
+  Subscribe("billing");
+  SendLarge("orders", 10);
+
+  Outlast();
+  EXPECT_LT(LogBytes(*this), 3 * kSegment);
+  LosePower();
+  kv = std::make_unique<index::MemKv>();
+  Start();
+  Outlast();
+
+  EXPECT_THAT(Drain("orders", "billing"), SizeIs(10));
+  EXPECT_EQ(counts.lost, 0U);
+  scheduler.RunFor(absl::Seconds(3));
+  EXPECT_EQ(Stored(), 0);
+}
+
+TEST_F(AwaitedMessagesTest, AnotherTopicsTrafficDoesNotPushABacklogOutOfTheSizeLimit) {
+  options.retention_time = absl::Hours(72);
+  options.retention_bytes = 8 * kSegment;
+  Start();
+  Subscribe("billing");
+  SendLarge("orders", 10);
+
+  for (int round = 0; round < 40; ++round) {
+    SendLarge("noise", 16);
+    scheduler.RunFor(absl::Seconds(3));
+    ASSERT_LE(LogBytes(*this), 12 * kSegment) << round;
+  }
+
+  EXPECT_THAT(Drain("orders", "billing"), SizeIs(10));
+}
+
+TEST_F(AwaitedMessagesTest, ADeclaredSubscriptionKeepsMessagesBeforeItsFirstConsumer) {
+  definitions.groups["billing"] = {.name = "billing", .version = 1};
+  Start();
+  SendLarge("orders", 10);
+  definitions.PutSubscription(
+      {.group = "billing", .topic = "orders", .topic_id = 7, .origin = index::SubscriptionOrigin::kOperator},
+      [](const auto&) {});
+
+  Outlast();
+
+  EXPECT_THAT(Drain("orders", "billing"), SizeIs(10));
+}
+
+TEST_F(AwaitedMessagesTest, WhatEveryGroupHasFinishedGoesWithoutACopy) {
+  Start();
+  SendLarge("orders", 10);
+  ASSERT_THAT(Drain("orders", "billing"), SizeIs(10));
+
+  Outlast();
+
+  EXPECT_EQ(Stored(), 0);
+  EXPECT_EQ(counts.carried_bytes, 0U);
+}
+
+TEST_F(AwaitedMessagesTest, DeadLettersStayUntilTheyAreHandled) {
+  MakeDeadLetters(5);
+
+  Outlast();
+  EXPECT_EQ(Stored("%DLQ%billing"), 5);
+  EXPECT_EQ(Stored(), 0);
+  ASSERT_THAT(Drain("%DLQ%billing", "audit"), SizeIs(5));
+  Outlast();
+  EXPECT_EQ(Stored("%DLQ%billing"), 5);
+
+  ASSERT_THAT(Drain("%DLQ%billing", "FULMAR_REDRIVE"), SizeIs(5));
+  Outlast();
+  EXPECT_EQ(Stored("%DLQ%billing"), 0);
+}
+
+TEST_F(AwaitedMessagesTest, ALookKeepsNothingAlsoUnderTheNextLeader) {
+  Start();
+  SendLarge("orders", 10);
+  ASSERT_TRUE(Look("look").ok());
+  scheduler.RunFor(absl::Seconds(1));
+  Kill();
+  Start();
+
+  Outlast();
+
+  EXPECT_EQ(Stored(), 0);
+  EXPECT_THAT(Overdue(), IsEmpty());
+  EXPECT_EQ(counts.lost, 0U);
+}
+
+TEST_F(AwaitedMessagesTest, ALookKeepsMessagesOnceItHasAcknowledgedOne) {
+  Start();
+  SendLarge("orders", 10);
+  const Delivered first = Look("look").value().at(0);
+  scheduler.RunFor(absl::Seconds(1));
+  ASSERT_EQ(Ack("orders", "look", first.receipt_handle), absl::OkStatus());
+  scheduler.RunFor(absl::Seconds(1));
+  Kill();
+  Start();
+
+  Outlast();
+
+  EXPECT_THAT(Drain("orders", "look"), SizeIs(9));
+}
+
+TEST_F(AwaitedMessagesTest, ALookDoesNotWeakenTheSubscriptionOfMembersWhicheverComesFirst) {
+  Start();
+  Subscribe("before");
+  ASSERT_FALSE(Look("before").ok());
+  ASSERT_FALSE(Look("after").ok());
+  scheduler.RunFor(absl::Seconds(1));
+  Subscribe("after");
+  scheduler.RunFor(absl::Seconds(1));
+  Kill();
+  Start();
+  SendLarge("orders", 10);
+
+  Outlast();
+
+  EXPECT_THAT(Overdue(), testing::UnorderedElementsAre("before orders 10", "after orders 10"));
+}
+
+TEST_F(AwaitedMessagesTest, OnlyAConnectedBroadcastClientKeepsMessages) {
+  definitions.groups["caches"] = {.name = "caches", .version = 1, .mode = index::ConsumeMode::kBroadcast};
+  Start();
+  Subscribe("caches");
+  SendLarge("orders", 10);
+  SendLarge("noise", 16 * 12);
+
+  for (int i = 0; i < 12; ++i) {
+    Receive("noise", "caches").IgnoreError();
+    scheduler.RunFor(absl::Seconds(5));
+  }
+  EXPECT_EQ(Stored(), 10);
+  scheduler.RunFor(absl::Minutes(3));
+  Outlast();
+  EXPECT_EQ(Stored(), 0);
+}
+
+TEST_F(AwaitedMessagesTest, ATopicsOwnLimitsStayHard) {
+  definitions.topics["orders"].retention.time = absl::Seconds(45);
+  Start();
+  Subscribe("billing");
+  SendLarge("orders", 10);
+
+  Outlast();
+
+  EXPECT_EQ(Stored(), 0);
+  EXPECT_EQ(counts.lost, 10U);
+}
+
+TEST_F(AwaitedMessagesTest, KeepUnconsumedEndsTheWaitAndTheTopicsSettingOverridesTheServers) {
+  options.retention_keep_unconsumed = absl::Seconds(90);
+  definitions.topics["patient"] = {.name = "patient", .topic_id = 9, .version = 1, .queues = 1};
+  definitions.topics["patient"].retention.unconsumed = absl::Seconds(150);
+  Start();
+  for (const char* const topic : {"orders", "patient"}) {
+    Subscribe("billing", topic);
+    SendLarge(topic, 4);
+  }
+
+  Outlast();
+  EXPECT_EQ(Stored(), 4);
+  Outlast();
+  EXPECT_EQ(Stored(), 0);
+  EXPECT_EQ(Stored("patient"), 4);
+  Outlast();
+  EXPECT_EQ(Stored("patient"), 0);
+}
+
+// Goal: whenever a reset meets the removal of a segment, the group gets all that the reset has shown it.
+// Method: the reset comes after each number of steps from the moment at which the segments become too old.
+TEST_F(AwaitedMessagesTest, AGroupThatGoesBackWhileSegmentsGoLosesNothing) {
+  Start();
+  for (int steps = 0; steps < 60; ++steps) {
+    SendLarge("orders", 4);
+    Drain("orders", "billing");
+    SendLarge("noise", 32);
+    const LogPosition begin = Status().log.begin;
+    scheduler.RunFor(kRetention - absl::Seconds(1));
+    const uint64_t appended = Status().log.appended_records;
+    const auto is_removing = [&] { return Status().log.appended_records > appended || Status().log.begin > begin; };
+    for (int i = 0; i < 5000 && !is_removing(); ++i) scheduler.RunFor(absl::Milliseconds(1));
+    int left = steps;
+    scheduler.RunUntil([&] { return left-- == 0; }, absl::Seconds(1));
+
+    ASSERT_EQ(Rewind("billing"), absl::OkStatus());
+    scheduler.RunFor(absl::Seconds(3));
+
+    Drain("orders", "billing");
+    ASSERT_EQ(counts.lost, 0U) << steps;
+  }
+}
+
+// Goal: whatever the groups, the traffic and the crashes do, each group gets every message.
+TEST_F(AwaitedMessagesTest, NoSeriesOfPausesAndCrashesLosesAMessage) {
+  SCOPED_TRACE(absl::StrCat("FULMAR_SEED=", sim::TestSeed()));
+  if (random.Next() % 2 == 0) options.retention_bytes = 4 * kSegment;
+  Start();
+  std::map<std::string, std::set<std::string>> owed{{"a", {}}, {"b", {}}, {"c", {}}};
+  for (const auto& [group, bodies] : owed) Subscribe(group);
+  const auto consume = [&](const std::string& group, uint64_t receives) {
+    for (absl::StatusOr<std::vector<Delivered>> got; receives-- > 0 && (got = Receive("orders", group)).ok();) {
+      for (const Delivered& message : *got) {
+        if (Ack("orders", group, message.receipt_handle).ok()) owed[group].erase(Body(message));
+      }
+    }
+  };
+
+  for (int step = 0, sent = 0; step < 300; ++step) {
+    switch (random.Next() % 10) {
+      case 0:
+        consume(std::string(1, static_cast<char>('a' + random.Next() % 5 / 2)), 1 + random.Next() % 3);
+        break;
+      case 1:
+        random.Next() % 2 == 0 ? Kill() : LosePower();
+        if (random.Next() % 2 == 0) kv = std::make_unique<index::MemKv>();
+        Start();
+        break;
+      case 2:
+      case 3:
+        scheduler.RunFor(absl::Milliseconds(random.Next() % 40'000));
+        break;
+      case 4:
+      case 5:
+      case 6:
+        SendLarge("noise", static_cast<int>(random.Next() % 40));
+        break;
+      default: {
+        const std::string body = absl::StrCat(sent++, std::string(random.Next() % kMessage, 'x'));
+        ASSERT_EQ(Send("orders", {body}).status(), absl::OkStatus());
+        for (auto& [group, bodies] : owed) bodies.insert(body);
+      }
+    }
+  }
+
+  scheduler.RunFor(absl::Minutes(1));
+  for (auto& [group, bodies] : owed) {
+    consume(group, UINT64_MAX);
+    EXPECT_EQ(bodies.size(), 0U) << group;
+  }
+  EXPECT_GT(Status().log.begin.value, 0);
+}
+
+}  // namespace
+}  // namespace fulmar::broker
