@@ -21,7 +21,7 @@ install(FILES ${out}/completion/fulmarctl DESTINATION share/bash-completion/comp
 install(FILES ${out}/completion/_fulmarctl DESTINATION share/zsh/vendor-completions)
 install(FILES ${out}/completion/fulmarctl.fish DESTINATION share/fish/vendor_completions.d)
 install(FILES ${out}/fulmar.yaml DESTINATION share/fulmar)
-install(FILES ${out}/changelog.Debian.gz ${out}/copyright-of-libraries.gz debian/copyright debian/README.Debian DESTINATION share/doc/fulmar)
+install(FILES ${out}/changelog.gz ${out}/changelog.Debian.gz ${out}/copyright-of-libraries.gz debian/copyright debian/README.Debian DESTINATION share/doc/fulmar)
 install(FILES debian/lintian-overrides DESTINATION share/lintian/overrides RENAME fulmar)
 install(FILES fulmar.service fulmar@.service DESTINATION lib/systemd/system)
 

@@ -19,6 +19,7 @@ WANTED = [
     "/usr/share/zsh/vendor-completions/_fulmarctl",
     "/usr/share/fish/vendor_completions.d/fulmarctl.fish",
     "/usr/share/fulmar/fulmar.yaml",
+    "/usr/share/doc/fulmar/changelog.gz",
     "/usr/share/doc/fulmar/copyright-of-libraries.gz",
     "/usr/lib/systemd/system/fulmar.service",
     "/usr/lib/systemd/system/fulmar@.service",
