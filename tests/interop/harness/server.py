@@ -3,6 +3,7 @@
 Everything that knows the command line or a configuration key of Fulmar is in this file.
 """
 import json
+import os
 import pathlib
 import subprocess
 import time
@@ -28,6 +29,7 @@ class Process(launcher.Process):
         self.gid = None  # in a world of its own: what tells its packets apart; its disk is small then, too
         self.wanted = False  # nobody has ended it
         self.number = None  # of a peer: its id
+        self.common_environment = {}  # of its cluster
         self.environment = {}  # from its next start on
 
     def options(self):
@@ -65,7 +67,7 @@ class Process(launcher.Process):
 
     def start(self):
         self.wanted = True
-        self.spawn(self.command, {"FULMAR_CONSOLE_LISTEN": "none", **self.environment}, group=self.gid)  # older versions would refuse the key in a file
+        self.spawn(self.command, {"FULMAR_CONSOLE_LISTEN": "none", **self.common_environment, **self.environment}, group=self.gid)  # older versions would refuse the key in a file
 
     def kill(self):
         self.wanted = False
@@ -88,6 +90,7 @@ class Cluster:
         """`previous`: where the servers begin that another version was to take over from. `has_own_world`: faults.own_world() was called.
         `broker_settings` replace sections of BROKER_CONFIG."""
         self.broker_config = BROKER_CONFIG | (broker_settings or {})
+        self.environment = {}  # of all its servers and offline commands, from their next start on
         self.binaries, self.directory, self.python, self.relay, self.has_own_world = binaries, directory, python, None, has_own_world
         directory.mkdir(parents=True)
         self.knows_users = mode not in ("standalone", "peers")
@@ -113,7 +116,9 @@ class Cluster:
     def fulmar(self, role, arguments, health_port, name=None):
         name = name or role
         data = self.directory / name
-        return Process(role, name, [str(self.binaries / "fulmar"), role, *map(str, arguments), "--data", str(data)], self.directory / f"{name}.log", health_port, data)
+        process = Process(role, name, [str(self.binaries / "fulmar"), role, *map(str, arguments), "--data", str(data)], self.directory / f"{name}.log", health_port, data)
+        process.common_environment = self.environment
+        return process
 
     def free_port(self):
         return free_port()
@@ -154,7 +159,8 @@ class Cluster:
 
     def offline(self, *arguments):
         """Runs a command of `fulmar` that needs no server."""
-        return subprocess.run([self.binaries / "fulmar", *map(str, arguments)], capture_output=True, text=True, timeout=120, check=False)
+        return subprocess.run([self.binaries / "fulmar", *map(str, arguments)], capture_output=True, text=True, timeout=120, check=False,
+                              env=os.environ | self.environment)
 
     def listen_for_http(self):
         """From their next start on, the standalone server or the registries have a port for messages over HTTP. Returns them by these addresses."""

@@ -13,6 +13,7 @@ def begin(team):
 
 class CacheTeam(Team):
     size, retention = 1, ("--retention-time", "1h")
+    holds_messages = False  # an absent broadcast client holds nothing
 
     def __init__(self, site, seed):
         super().__init__(site, "java", seed, name="cache")

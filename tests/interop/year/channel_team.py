@@ -27,6 +27,7 @@ class ChannelTraffic(Traffic):
 
 class ChannelTeam(Team):
     traffic_kind = ChannelTraffic
+    holds_messages = False  # a channel without a subscriber holds nothing
 
     def __init__(self, site, language, seed):
         super().__init__(site, language, seed, name="channels", is_ordered=True)
@@ -73,6 +74,9 @@ class ChannelTeam(Team):
         for channel in self.channels():
             self.move(channel, self.random.choice(self.members))
 
+    def before_holidays(self):
+        self.judge.allow_removal(self.topic)
+
     def start_member(self, **options):
         member = self.start_listener({self.topic: "*"}, lite=True, **options)
         for channel in self.channels(self.random.sample(range(MESSAGE_GROUPS), MESSAGE_GROUPS // 2)):
@@ -102,7 +106,7 @@ class ChannelTeam(Team):
 
 
 def begin(team):
-    limits = ["--retention-time", "1h", "--dedup-window", "2m"]
+    limits = [] if team.site.has_defaults else ["--retention-time", "1h", "--dedup-window", "2m"]
     team.command("topic", "create", team.topic, "--type", "lite", "--shards", "shard-0", *limits)
     retries = ["--retry-delays", "1s", "--max-attempts", 1000]  # a handover can be slow
     team.command("group", "create", team.group, *retries, "--channels", team.mode)
@@ -167,7 +171,7 @@ def replay_while_some_are_offline(team):
     """The time lies after messages that nobody has read."""
     team.scale(0)
     team.traffic.burst(24)
-    middle = steps.now()
+    middle = team.site.clock.now()
     team.traffic.burst(24)
     member = team.start_member()
     team.wait(lambda: ["the member gets nothing"] * (not member.deliveries()))

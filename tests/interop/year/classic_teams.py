@@ -108,6 +108,7 @@ class BroadcastTeam(ClassicTeam):
     """Its one member keeps its own offsets, and a new one begins at the end."""
 
     name, size, retention = "broadcasting", 1, KEPT
+    holds_messages = False  # it has no subscription
     own_steps = (add_queues_under_broadcast,)
     usual_steps = (steps.kill_leader,)
 

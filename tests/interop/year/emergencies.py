@@ -1,10 +1,10 @@
 """What befalls the whole cluster, with the procedures of docs/repair.md. All teams keep their traffic and members."""
 
 import concurrent.futures
+import contextlib
 import json
-import pathlib
+import re
 import shutil
-import struct
 import subprocess
 import time
 
@@ -13,11 +13,14 @@ import server
 from context import SECONDS, check, wait_until
 from launcher import free_port
 
-from . import steps
-from .judge import LONGEST_SECONDS
+from . import holidays, newcomers, steps
+from .clock import DAY, library, write_shift
+from .judge import LONGEST_SECONDS, Judge, Sent, misdirected
+from .remedies import number_in
+from .team import Team
 
-LIBRARIES = pathlib.Path(__file__).resolve().parents[3] / "build/release/bin"
-SMALL_DISK = "128m"
+SMALL_DISK_BYTES = 128 << 20
+FLOOD_BYTES = 240 << 10  # of each message; four fill one of the log's files
 FREES_SECONDS = 7 * 60  # docs/repair.md promises six minutes
 
 
@@ -52,9 +55,9 @@ class Operator:
         self.cluster.start(processes)
         self.site.await_servers()
 
-    def preload(self, process, library, **variables):
+    def restart_with(self, process, **variables):
         process.stop(SECONDS)
-        process.environment = {"LD_PRELOAD": str(LIBRARIES / f"libfulmar_{library}.so"), **variables}
+        process.environment = variables
         self.start(process)
         process.environment = {}
 
@@ -76,6 +79,28 @@ def apply_export(operator):
     file.write_text(operator.command("export"))
     operator.command("apply", file)
     check(operator.command("export") == file.read_text(), "applying an export has changed it")
+
+
+def prune_definitions(operator):
+    """The file names a team's group, but not the subscriptions that its members have made. These are away meanwhile."""
+    teams = [team for team in operator.teams if type(team) is Team]
+    if not teams:
+        return
+    team, file = operator.random.choice(teams), operator.cluster.directory / "pruned.yaml"
+    topic = team.random.choice(sorted(team.reads))
+    newcomers.close_group(team)
+    steps.lose_oldest_messages(team, topic)
+    team.command("group", "create", team.group, "--retry-delays", "1s")
+    team.scale(team.size)
+    team.catch_up()
+    team.scale(0)
+    team.traffic.burst(24, topic)
+    head, title, subscriptions = operator.command("export").partition("\nsubscriptions:\n")
+    others = re.sub(rf'(?m)^  "?{team.group}"?:\n(?:    .*\n)+', "", subscriptions)
+    check(team.group not in others, f"the file still has subscriptions of {team.group}")
+    file.write_text(head + (title + others if others.strip() else "\n"))
+    operator.command("apply", file, "--prune")
+    team.scale(team.size)
 
 
 def rebuild_index(operator):
@@ -109,7 +134,8 @@ def lose_disk(operator):
 def fail_writes(operator):
     """The disk of one replica of the first shard answers with errors, until its server is restarted."""
     victim, trigger = operator.site.leader(), operator.cluster.directory / f"failing-{time.monotonic_ns()}"
-    operator.preload(victim, "failing_sync", FULMAR_FAILING_SYNC=str(trigger), FULMAR_FAILING_SYNC_DIR="/broker/log/")
+    failure = {"FULMAR_FAILING_SYNC": str(trigger), "FULMAR_FAILING_SYNC_DIR": "/broker/log/"}
+    operator.restart_with(victim, LD_PRELOAD=f"{library('shifted_clock')} {library('failing_sync')}", **failure)
     trigger.touch()
     wait_until(operator.troubles, "the status does not notice a failing disk")
     victim.kill()
@@ -118,15 +144,13 @@ def fail_writes(operator):
 
 def set_clock_ahead(operator):
     """Of one replica, by more than any retention of the year."""
-    victim, clock = operator.any_replica(), operator.cluster.directory / f"clock-{time.monotonic_ns()}"
-    clock.write_bytes(struct.pack("q", 0))
-    operator.preload(victim, "shifted_clock", FULMAR_TEST_CLOCK=str(clock))
-    with open(clock, "r+b", buffering=0) as file:
-        file.write(struct.pack("q", 400 * 86400))
-        wait_until(lambda: "clock_differs" in operator.troubles(), "the status does not name the wrong clock")
-        operator.each_team(lambda team: team.traffic.burst(12))
-        file.seek(0)
-        file.write(struct.pack("q", 0))
+    clock = operator.site.clock
+    victim, file = operator.any_replica(), clock.new_file()
+    operator.restart_with(victim, FULMAR_TEST_CLOCK=str(file))
+    write_shift(file, clock.ahead + 400 * DAY)
+    wait_until(lambda: "clock_differs" in operator.troubles(), "the status does not name the wrong clock")
+    operator.each_team(lambda team: team.traffic.burst(12))
+    write_shift(file, clock.ahead)
     operator.site.await_servers()
 
 
@@ -174,26 +198,86 @@ def lose_majority(operator):
     operator.go_on_from(first_lost)
 
 
-def fill_disks(operator):
-    """A neighbour fills them, and is given up. The servers move to small disks first, and stay there."""
-    cluster, site = operator.cluster, operator.site
+def move_to_small_disks(operator):
+    """The servers stay there."""
+    cluster = operator.cluster
     for process in cluster.processes:
+        if process.data.is_mount():
+            continue
         process.stop(SECONDS)
         before = process.data.rename(process.data.with_suffix(".large"))
         process.data.mkdir()
-        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SMALL_DISK}", "tmpfs", process.data], check=True)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SMALL_DISK_BYTES}", "tmpfs", process.data], check=True)
         shutil.copytree(before, process.data, ignore=shutil.ignore_patterns("replaced-*"), dirs_exist_ok=True)
         cluster.start([process])
-    body = cluster.directory / "flood"
-    body.write_bytes(operator.random.randbytes(512 << 10))
-    operator.command("topic", "create", "flood", "--retention-time", "1h")
+    operator.site.await_servers()
+
+
+def forget_group(operator):
+    """Its backlog outlasts the retention and fills the disks. That may stop its topic, but no other, and lose nothing."""
+    site, body, judge = operator.site, operator.cluster.directory / "record", Judge(wanted={("records", ""): 0})
+    move_to_small_disks(operator)
+    operator.command("topic", "create", "records")
+    operator.command("group", "create", "audit")
+    operator.command("subscription", "create", "audit", "records")
+
+    def send():
+        body.write_bytes(b"%d " % len(judge.sent) + operator.random.randbytes(FLOOD_BYTES))
+        done = site.try_once("send", "records", "--file", body)
+        if not done.returncode:
+            judge.sent.append(Sent(len(judge.sent), "records", ""))
+        return done
+
+    def room():
+        return min(shutil.disk_usage(process.data).free for process in operator.cluster.processes)
+
+    unread, half = holidays.close_files(site), room() / 2
+    while room() > half:
+        wait_until(lambda: not send().returncode, "a send is refused although the disks have room")
+    with contextlib.ExitStack() as pauses:
+        for team in operator.teams:
+            pauses.enter_context(team.traffic.paused())
+            team.catch_up()
+            team.before_holidays()
+        holidays.pass_days(site, unread)
+    lost = judge.miscounted(site.ask("group", "describe", "audit")["balances"])
+    check(not lost, "; ".join(lost))
+    holidays.await_report(site, "audit")
+
+    while not (done := send()).returncode:
+        check(len(judge.sent) * FLOOD_BYTES < SMALL_DISK_BYTES, "the disks have taken more than they can hold")
+    wrong = misdirected(done.stderr, "audit")
+    check(not wrong, "; ".join(wrong))
+    operator.each_team(keep_sending)
+
+    while missing := judge.outstanding(len(judge.sent)):
+        got = operator.command("receive", "records", "--group", "audit", "--ack", "--max", 16, "--wait", "10s")
+        check(got, "; ".join(missing))
+        judge.processed += [number_in(json.loads(line)) for line in got.splitlines()]
+    wait_until(lambda: not send().returncode, "the backlog is consumed, but its topic still refuses", FREES_SECONDS)
+    operator.command("topic", "delete", "records", "--force", "--purge")
+
+
+def keep_sending(team):
+    """New messages of the team must be stored, and come."""
+    sent = len(team.traffic.sent)
+    team.wait(lambda: team.traffic.burst(8) or ["no send succeeds"] * (len(team.traffic.sent) == sent))
+    team.catch_up()
+
+
+def fill_disks(operator):
+    """A neighbour fills them, and is given up."""
+    site, body = operator.site, operator.cluster.directory / "flood"
+    move_to_small_disks(operator)
+    body.write_bytes(operator.random.randbytes(FLOOD_BYTES))
+    operator.command("topic", "create", "flood")
 
     def is_full():
         site.try_once("send", "flood", "--file", body)
         return "refuses sends" in site.run("cluster", "status").stdout
 
     wait_until(is_full, "the status does not say that the disks are full", 10 * SECONDS)
-    operator.command("topic", "delete", "flood", "--force")
+    operator.command("topic", "delete", "flood", "--force", "--purge")
     wait_until(lambda: not site.try_once("send", "relief", "body").returncode, "no room is freed", FREES_SECONDS)
 
 
@@ -202,6 +286,7 @@ def attach_wrong_volume(operator):
     cluster = operator.cluster
     service = next(one for one in cluster.processes if one.role == "offset")
     other = server.Cluster("gateway", cluster.binaries, cluster.directory / f"other-{time.monotonic_ns()}")
+    other.environment |= cluster.environment
     theirs = next(one for one in other.processes if one.role == "offset")
 
     def has_cluster(data):
@@ -259,4 +344,4 @@ def draw(mode, long, has_own_world, random):
     slow += [attach_wrong_volume] * (mode in ("gateway", "split"))
     slow += [fail_writes] + [set_clock_ahead] * (mode in ("peers", "replicas"))
     drawn = random.sample(quick + slow, len(quick + slow))
-    return drawn + [fill_disks] * (has_own_world and mode in ("standalone", "peers"))
+    return drawn + [forget_group, fill_disks] * (has_own_world and mode in ("standalone", "peers"))

@@ -30,7 +30,8 @@ class HeldTraffic(Traffic):
             self.ask("end", transaction=transaction, commit=is_kept)
         else:
             self.due_ms[one.number] = int(time.time() * 1000) + (DELAY_MS if is_kept else LONG_DELAY_MS)
-            handle = self.submit(one, deliver_at_ms=self.due_ms[one.number])["recall_handle"]
+            due_there_ms = self.due_ms[one.number] + 1000 * self.site.clock.ahead
+            handle = self.submit(one, deliver_at_ms=due_there_ms)["recall_handle"]
             if not is_kept:
                 self.ask("recall", topic=one.topic, recall_handle=handle)
         if not is_kept:
@@ -40,6 +41,7 @@ class HeldTraffic(Traffic):
 
 class HeldTeam(Team):
     traffic_kind, topic_type = HeldTraffic, "mixed"
+    topic_settings = ("--dedup-window", "2m")  # a recall would miss the copy that the client's own retry has stored
 
     def __init__(self, site, seed):
         super().__init__(site, LANGUAGE, seed, name="held", is_ordered=False)
@@ -53,6 +55,11 @@ class HeldTeam(Team):
         ]
         check(not early, f"the messages {early} came before their time")
         return super().outstanding(before)
+
+    def before_holidays(self):
+        """What still waits for its time becomes due when the days pass."""
+        now_ms = time.time() * 1000
+        self.traffic.due_ms = {number: min(due_ms, now_ms) for number, due_ms in self.traffic.due_ms.items()}
 
     def send_by_hand(self, *options):
         one = Sent(self.traffic.take_number(), self.topic, TAGS[0])

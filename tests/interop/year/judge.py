@@ -6,12 +6,14 @@ A team numbers its messages in the order in which it sends them, one at a time. 
 import collections
 import dataclasses
 import itertools
+import re
 
-# The parts of a balance, and those of them that no step of the year may cause.
+# The parts of a balance, and those of them that only a team's own setting may cause.
 LOSSES = ("expired", "dropped", "removed", "compacted", "unexplained")
 PARTS = ("acknowledged", "waiting", "filtered", "skipped", "dead", "handedBack", *LOSSES)
 # What `group why` says when it knows no better. The year's listeners never hang, and even slow ones move.
 NO_CAUSES = {"stalled", "too_slow", "behind", "falling_behind", "catching_up", "measuring", "untracked"}
+OVERDUE = "backlog_overdue"  # the problem of a group that holds messages beyond the retention
 STALL_SECONDS = 45  # clients ask for routes and send heartbeats every 30 s
 HIDDEN_SECONDS = 15  # a classic consumer's failure is in no lag while it waits for its retry
 LONGEST_SECONDS = 300  # twice the two minutes for which a filter can hold a group up, and a stall
@@ -35,6 +37,10 @@ class Judge:
     counted_from: int = 0  # the balances may lack earlier messages
     excused: set[int] = dataclasses.field(default_factory=set)  # a command has said that it costs these
     cancelled: set[int] = dataclasses.field(default_factory=set)  # these were recalled or rolled back
+    removable: dict[str, int] = dataclasses.field(default_factory=dict)  # by topic: so many may count as removed
+    outlived: set[int] = dataclasses.field(default_factory=set)  # a limit of their topic has ended these
+    absent: set[tuple[str, str]] = dataclasses.field(default_factory=set)  # topic and tag, while no member takes them
+    postponed: set[int] = dataclasses.field(default_factory=set)  # these were sent before such a time ended
 
     def owed(self):
         wanted = (one for one in list(self.sent) if one.number >= self.wanted.get((one.topic, one.tag), one.number + 1))
@@ -46,6 +52,26 @@ class Judge:
         missing = [one.number for one in self.owed() if one.topic == topic and one.number < before]
         missing = [number for number in missing if number not in processed]
         return [f"the command has announced {announced}, but {some(missing)} are missing"] * (len(missing) > announced)
+
+    def outlive(self, topic, unseen_from):
+        """The team's own limit ends all that the topic has got so far. No member has run since the given number."""
+        numbers = {one.number for one in self.sent if one.topic == topic}
+        self.excused |= numbers
+        self.outlived |= {number for number in numbers if number >= unseen_from}
+        self.removable[topic] = len(numbers)
+
+    def allow_removal(self, topic):
+        """The retention may remove the messages that nobody has asked for, and count them."""
+        unwanted = [one for one in self.sent if one.topic == topic and (topic, one.tag) not in self.wanted]
+        self.removable[topic] = 2 * len(unwanted)  # a client's retry can store a message twice
+
+    def postpone(self, topic, tag):
+        """Later messages may overtake these, if they come again afterwards."""
+        self.absent.add((topic, tag))
+
+    def end_postponement(self, topic, tag):
+        self.postponed |= {one.number for one in self.sent if (one.topic, one.tag) == (topic, tag)}
+        self.absent.remove((topic, tag))
 
     def recount(self, number):
         """The balances have gone back, or have missed some messages before this one."""
@@ -67,9 +93,12 @@ class Judge:
             complaints.append(f"messages from before the names were used again have come: {some(strangers)}")
         if cancelled := sorted(self.cancelled.intersection(self.processed)):
             complaints.append(f"messages that were recalled or rolled back have come: {some(cancelled)}")
+        if outlived := sorted(self.outlived.intersection(self.processed)):
+            complaints.append(f"messages have come although their topic's limit had ended them: {some(outlived)}")
         first = {number: place for place, number in reversed(list(enumerate(self.processed)))}
+        late = self.postponed | {one.number for one in list(self.sent) if (one.topic, one.tag) in self.absent}
         for name, numbers in self.message_groups().items():
-            for earlier, later in itertools.pairwise(numbers):
+            for earlier, later in itertools.pairwise(number for number in numbers if number not in late):
                 if earlier in first and first.get(later, first[earlier]) < first[earlier]:
                     complaints.append(f"message {later} has overtaken {earlier}: {self.story(name, earlier)}")
         return complaints
@@ -101,7 +130,8 @@ class Judge:
             topic, offered = balance["topic"], balance["offered"]
             if offered != sum(balance[part] for part in PARTS) + balance.get("unread", 0):
                 complaints.append(f"the balance does not add up: {balance}")
-            if any(balance[part] for part in LOSSES):
+            allowed = {"removed": self.removable.get(topic, 0)}
+            if any(balance[part] > allowed.get(part, 0) for part in LOSSES):
                 complaints.append(f"the balance shows losses: {balance}")
             if offered < self.offered.get(topic, 0):
                 complaints.append(f"the balance had offered {self.offered[topic]} before: {balance}")
@@ -151,6 +181,22 @@ class Stall:
         if now - max(self.began, back_since) > LONGEST_SECONDS:
             return f"nothing has helped in {LONGEST_SECONDS} s, and `group why` says {causes}"
         return None
+
+
+def unreported(health, group):
+    """What is wrong with this answer of `cluster health` while the group holds messages beyond the retention."""
+    overdue = [one for one in health.get("problems", ()) if one["code"] == OVERDUE]
+    is_named = any(names(f"{one['text']} {one['arguments']}", group) for one in overdue)
+    return [f"{group} holds messages beyond the retention, but `cluster health` does not say so"] * (not is_named)
+
+
+def misdirected(error, group):
+    """What is wrong with the error of a send that was refused because the group's backlog fills the disk."""
+    return [f"the refusal does not name {group}: {error}"] * (not names(error, group))
+
+
+def names(text, group):
+    return group in re.findall(r"[\w-]+", text)
 
 
 def some(numbers):

@@ -2,7 +2,18 @@
 
 import unittest
 
-from judge import HIDDEN_SECONDS, LONGEST_SECONDS, PARTS, STALL_SECONDS, Judge, Sent, Stall
+from judge import (
+    HIDDEN_SECONDS,
+    LONGEST_SECONDS,
+    OVERDUE,
+    PARTS,
+    STALL_SECONDS,
+    Judge,
+    Sent,
+    Stall,
+    misdirected,
+    unreported,
+)
 
 
 def judge_of(processed, message_group="k", **more):
@@ -58,6 +69,62 @@ class DeliveriesTest(unittest.TestCase):
         self.assertIn("announced 1, but 1, 2 are missing", judge_of([0, 3]).unannounced("t", 4, 1)[0])
         self.assertIn("are missing: 2", complaints(judge_of([0, 3], excused={1})))
 
+    def test_a_limit_excuses_only_what_its_topic_had_got(self):
+        judge = judge_of([0], wanted={("t", "a"): 0, ("u", "a"): 0})
+        judge.outlive("t", unseen_from=2)
+        self.assertEqual(complaints(judge), "")
+        judge.sent += [Sent(4, "t", "a"), Sent(5, "u", "a")]
+        self.assertEqual(judge.outstanding(6), ["messages of t are missing: 4", "messages of u are missing: 5"])
+
+    def test_a_message_that_has_survived_its_limit_is_found(self):
+        judge = judge_of([0, 1, 3])
+        judge.outlive("t", unseen_from=2)
+        self.assertIn("had ended them: 3", complaints(judge))
+
+
+class PostponementTest(unittest.TestCase):
+    def judge_of(self, processed):
+        """No member took message 1 for a while."""
+        judge = judge_of(processed, wanted={("t", "a"): 0, ("t", "b"): 0})
+        judge.sent[1] = Sent(1, "t", "b", "k")
+        judge.postpone("t", "b")
+        return judge
+
+    def test_it_may_come_late_if_the_later_ones_come_again(self):
+        judge = self.judge_of([0, 2, 3, 1, 2, 3])
+        self.assertEqual(complaints(judge), "")
+        judge.end_postponement("t", "b")
+        self.assertEqual(complaints(judge), "")
+
+    def test_it_must_come(self):
+        self.assertIn("are missing: 1", complaints(self.judge_of([0, 2, 3])))
+
+    def test_its_message_group_may_not_end_on_it(self):
+        self.assertIn("1 came again, but 2 did not", complaints(self.judge_of([0, 2, 3, 1])))
+
+    def test_the_others_keep_their_order(self):
+        self.assertIn("2 has overtaken 0", complaints(self.judge_of([2, 0, 1, 2, 3])))
+
+    def test_it_excuses_no_later_message(self):
+        judge = self.judge_of([0, 1, 2, 3, 5, 4, 5])
+        judge.end_postponement("t", "b")
+        judge.sent += [Sent(4, "t", "b", "k"), Sent(5, "t", "a", "k")]
+        self.assertIn("5 has overtaken 4", complaints(judge))
+
+
+class OverdueTest(unittest.TestCase):
+    def health(self, code, group):
+        return {"problems": [{"code": code, "text": f"The group {group} holds 2 MiB.", "arguments": {}}]}
+
+    def test_health_must_name_the_group_under_that_code(self):
+        self.assertEqual(unreported(self.health(OVERDUE, "go-service"), "go-service"), [])
+        for wrong in ({}, self.health("removing", "go-service"), self.health(OVERDUE, "cargo-service")):
+            self.assertIn("does not say so", unreported(wrong, "go-service")[0])
+
+    def test_a_refusal_must_name_the_group(self):
+        self.assertEqual(misdirected("the backlog of 'audit' fills the disk", "audit"), [])
+        self.assertIn("does not name audit", misdirected("the disk is full", "audit")[0])
+
 
 class BalanceTest(unittest.TestCase):
     def test_a_balance_that_agrees_is_accepted(self):
@@ -69,6 +136,20 @@ class BalanceTest(unittest.TestCase):
 
     def test_a_loss_is_found(self):
         self.assertIn("shows losses", judge_of([]).miscounted(balance(removed=1))[0])
+
+    def test_a_limit_excuses_only_removals_from_its_topic_and_no_more_than_it_had(self):
+        judge = judge_of([])
+        judge.outlive("t", unseen_from=0)
+        self.assertEqual(judge.miscounted(balance(removed=4)), [])
+        for wrong in (balance(expired=4), [balance(removed=4)[0] | {"topic": "u"}], balance(removed=5)):
+            self.assertIn("shows losses", judge.miscounted(wrong)[0])
+
+    def test_only_messages_that_nobody_has_asked_for_may_be_removed_unasked(self):
+        judge = judge_of([])
+        judge.sent.append(Sent(4, "t", "b"))
+        judge.allow_removal("t")
+        self.assertEqual(judge.miscounted(balance(removed=1)), [])
+        self.assertIn("shows losses", judge.miscounted(balance(removed=3))[0])
 
     def test_offered_may_not_shrink(self):
         judge = judge_of([])

@@ -1,4 +1,7 @@
-"""One year: the seed draws a cluster, and deals steps to the teams, which take them side by side. Emergencies follow."""
+"""One year: the seed draws a cluster, and deals steps to the teams, which take them side by side.
+
+Holidays and emergencies follow.
+"""
 
 import concurrent.futures
 import random
@@ -9,8 +12,20 @@ import time
 import server
 from context import Failure, check
 
-from . import cache_team, channel_team, classic_teams, emergencies, held_team, remedies, simple_team, steps, worker_team
-from .shared_site import BROKER_SETTINGS, Site
+from . import (
+    cache_team,
+    channel_team,
+    classic_teams,
+    emergencies,
+    held_team,
+    holidays,
+    newcomers,
+    remedies,
+    simple_team,
+    steps,
+    worker_team,
+)
+from .shared_site import BROKER_SETTINGS, SHORT_RETENTION, Site
 from .team import Interrupted, Team
 
 LANGUAGES = ["java", "go", "cpp", "java-classic", "go-classic"]
@@ -68,7 +83,7 @@ def work(team, its_steps):
         except Interrupted:
             return
         except Exception as error:
-            team.site.has_failed.set()
+            team.site.fail()
             team.note(f"FAILED: {error}")
             team.keep_evidence()
             kind = "ordered" if team.is_ordered else "concurrent"
@@ -95,12 +110,21 @@ def live_through(mode, operator, emergency):
     operator.site.back_since = time.monotonic()
 
     def go_on(team):
-        sent = len(team.traffic.sent)
-        team.wait(lambda: team.traffic.burst(8) or ["no send succeeds"] * (len(team.traffic.sent) == sent))
-        team.catch_up()
+        emergencies.keep_sending(team)
 
     go_on.__name__ = f"the time after {emergency.__name__}"
     side_by_side(mode, operator.teams, lambda _: [go_on])
+
+
+def live_with_defaults(mode, operator, plans, later_steps, options):
+    """The holidays, and the steps in which the server has to guess."""
+    teams = operator.teams
+    for plan_of in holidays.rounds({team: chosen(plans[team.name], options) for team in teams}):
+        holidays.announce(operator.site, teams, restarts=options.long and teams[0].random.random() < 0.5)
+        side_by_side(mode, teams, lambda team, plan_of=plan_of: [plan_of[team], steps.catch_up])
+    side_by_side(mode, teams, lambda team: [*chosen(later_steps.get(team.name, []), options), steps.catch_up])
+    for emergency in chosen([emergencies.prune_definitions], options):
+        live_through(mode, operator, emergency)
 
 
 def draw_mode(chance, seed, programs):
@@ -113,20 +137,24 @@ def live(seed, options, languages, pool, folder, clusters, has_own_world):
     """Returns a summary, or raises Failure. Its cluster is added to `clusters`, so that a signal can end it."""
     chance = random.Random(seed)
     mode, is_final = draw_mode(chance, seed, options.bin), not options.long or chance.random() < 0.8
-    cluster = server.Cluster(mode, options.bin, folder, broker_settings=BROKER_SETTINGS)
+    has_defaults = options.long
+    settings = BROKER_SETTINGS if has_defaults else BROKER_SETTINGS | SHORT_RETENTION
+    cluster = server.Cluster(mode, options.bin, folder, broker_settings=settings)
     for process in cluster.processes:
         if not is_final and process.role in ("standalone", "offset"):
             process.command.append(f"--offset.first_format_version={PREVIOUS_FORMAT}")
     clusters.append(cluster)
     # Go's gRPC consumer needs almost half a minute to stop, so most supervisors do not wait for it.
     is_patient = options.long and random.Random(f"{seed}/supervisor").random() < 0.25
-    site = Site(cluster, pool, grace_seconds=60 if is_patient else 2)
+    site = Site(cluster, pool, grace_seconds=60 if is_patient else 2, has_defaults=has_defaults)
     can_undelete = is_final and "undelete" in site.run("topic", "--help").stdout
     dealt = deal(chance, options.long, is_final, remedies.STEPS * can_undelete)
     guests = draw_guests(site, languages, seed, options.long or options.team, is_final)
     dealt |= {team.name: team.draw_steps(options.long) for team in guests}
-    teams = [Team(site, language, seed) for language in languages] + guests
-    teams = [team for team in teams if team.name in (options.team or [team.name])]
+    hosts = [Team(site, language, seed) for language in languages]
+    plans = holidays.deal(hosts, guests, options.long, random.Random(f"{seed}/holidays"))
+    later_steps = newcomers.deal(hosts, options.long, random.Random(f"{seed}/newcomers"))
+    teams = [team for team in hosts + guests if team.name in (options.team or [team.name])]
     check(teams, f"the seed has drawn no team called {options.team}")
     operator = emergencies.Operator(site, teams, random.Random(f"{seed}/operator"))
     try:
@@ -135,6 +163,10 @@ def live(seed, options, languages, pool, folder, clusters, has_own_world):
             site.await_servers()
             side_by_side(mode, teams, lambda team: dealt[team.name][:1])
         side_by_side(mode, teams, lambda team: [*chosen(dealt[team.name][1:], options), steps.catch_up])
+        if has_defaults:
+            if not is_final:  # the team that was to do it may not take part
+                operator.command("--timeout=20s", "cluster", "finalize")
+            live_with_defaults(mode, operator, plans, later_steps, options)
         for emergency in chosen(emergencies.draw(mode, options.long, has_own_world, operator.random), options):
             live_through(mode, operator, emergency)
         side_by_side(mode, teams, lambda _: [steps.end])

@@ -60,7 +60,7 @@ def replay_by_time(team):
     topic, skipped = team.random.choice(sorted(team.reads)), []
     team.command("group", "suspend", team.group)
     team.traffic.burst(12, topic)
-    middle = steps.now()
+    middle = team.site.clock.now()
     steps.in_a_rush(team, lambda: skipped.append(steps.reset(team, topic, "--time", middle, may_refuse=True)))
     team.pay(topic, *skipped)
 
@@ -90,7 +90,8 @@ def dismiss_dead_letters(team):
 def by_mistake(team):
     """Nothing is kept for a deleted group, so the topics keep their messages meanwhile. Consumers that go on under new
     names would repeat old messages, so the ordered ones stop, and so do those that must not get old messages."""
-    for topic in team.topics:
+    limited = [] if team.site.has_defaults else team.topics
+    for topic in limited:
         team.command("topic", "update", topic, "--retention-time", "1h")
     if team.is_ordered or team.judge.forbidden:
         team.scale(0)
@@ -98,7 +99,7 @@ def by_mistake(team):
     team.judge.recount(team.traffic.take_number())
     team.scale(team.size)
     team.catch_up()
-    for topic in team.topics:
+    for topic in limited:
         team.command("topic", "update", topic, *team.retention)
 
 

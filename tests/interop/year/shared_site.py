@@ -9,16 +9,25 @@ import launcher
 from agent import AgentError
 from context import SECONDS, check
 
+from .clock import Clock
+from .judge import OVERDUE
+
 JAVA = {"java", "java-classic"}
-# Files are small, and go within seconds unless a group still needs their messages.
-BROKER_SETTINGS = {"log": {"segment_bytes": "1MiB"}, "retention": {"time": "20s", "check_interval": "1s"}}
+# The retention has its default limits, but files are small, and it looks at them often.
+BROKER_SETTINGS = {"log": {"segment_bytes": "1MiB"}, "retention": {"check_interval": "1s"}}
+SHORT_RETENTION = {"retention": {"time": "20s", "check_interval": "1s"}}
 UNAVAILABLE = 5  # an exit code of fulmarctl
 
 
 class Site:
-    def __init__(self, cluster, pool, grace_seconds):
+    def __init__(self, cluster, pool, grace_seconds, has_defaults):
         """A client with a process of its own is killed if it has not stopped within `grace_seconds`."""
         self.cluster, self.pool, self.grace_seconds = cluster, pool, grace_seconds
+        self.has_defaults = has_defaults  # otherwise, messages go within seconds unless a group still needs them
+        self.clock = Clock(cluster.directory)
+        if has_defaults:
+            cluster.environment |= self.clock.environment()
+        self.holidays = threading.Barrier(1)  # where the teams wait for days to pass
         self.has_failed = threading.Event()  # then the other teams stop, too
         self._turn, self._commands = threading.Condition(), 0  # how many are running
         self.back_since = 0.0  # when the last killed server served again
@@ -31,6 +40,10 @@ class Site:
             diary.write(
                 f"{time.strftime('%H:%M:%S', time.gmtime())} {time.monotonic() - self._began:6.1f} {who}: {text}\n"
             )
+
+    def fail(self):
+        self.has_failed.set()
+        self.holidays.abort()
 
     @contextlib.contextmanager
     def alone(self):
@@ -69,6 +82,9 @@ class Site:
         done = self.run(*arguments)
         check(done.returncode == 0, f"fulmarctl {' '.join(map(str, arguments))}: exit {done.returncode}: {done.stderr}")
         return json.loads(done.stdout)
+
+    def health(self):
+        return json.loads(self.run("cluster", "health").stdout or "{}")
 
     def start(self, kind, language, *arguments, killable=False, **options):
         """Starts a client, and tries again as a supervisor would. Java's share one process, because it is costly."""
@@ -129,10 +145,18 @@ class Site:
         deadline = time.monotonic() + 2 * SECONDS
         while (status := self.run("cluster", "status")).returncode != 0:
             troubles = json.loads(status.stdout)["troubles"] if status.stdout else [status.stderr]
-            if troubles and all("set_aside" in str(one) for one in troubles):  # another team is about to merge that
+            # Another team is about to merge that topic, or to consume that backlog.
+            if troubles and all("set_aside" in str(one) or OVERDUE in str(one) for one in troubles):
                 return
             check(time.monotonic() < deadline, f"the cluster is not whole: {troubles}")
             time.sleep(0.1)
+
+    def restart(self, victim):
+        victim.kill()
+        self.note(victim.name, "was killed")
+        self.cluster.start([victim])
+        self.await_servers()
+        self.back_since = time.monotonic()
 
     def leader(self):
         """Of the first shard."""

@@ -1,12 +1,12 @@
 """What a team does in a year. Each step begins and ends with running members and traffic."""
 
 import concurrent.futures
-import datetime
+import json
 import time
 
 from context import check
 
-from .judge import Judge
+from .judge import STALL_SECONDS, Judge
 from .team import expression
 from .traffic import TAGS
 
@@ -17,7 +17,7 @@ CANNOT_YET = (NO_SUCH_COMMAND, 4)  # the other one is that of a cluster that is 
 
 def create_topics(team):
     kind = team.topic_type or ("fifo" if team.is_ordered else "normal")
-    limits = [*team.retention, "--dedup-window", "2m"]
+    limits = team.topic_settings if team.site.has_defaults else [*team.retention, "--dedup-window", "2m"]
     for topic in team.topics:
         team.command("topic", "create", topic, "--type", kind, "--shards", "shard-0", *limits)
     team.has_moved = False
@@ -68,18 +68,30 @@ def end(team):
 # Rolling updates.
 
 
+def lose_oldest_messages(team, topic):
+    """Of a topic that no group reads. Its owner gives it a limit for a while."""
+
+    def keeps_its_first_messages():
+        queues = team.site.ask("topic", "describe", topic)["queueStates"]
+        return not any(one["minOffset"] for one in queues)
+
+    team.traffic.burst(12, topic)
+    if team.site.has_defaults:
+        team.command("topic", "update", topic, "--retention-time", "1s")
+    deadline = time.monotonic() + 2 * STALL_SECONDS
+    while keeps_its_first_messages():
+        check(time.monotonic() < max(deadline, team.site.back_since + STALL_SECONDS), f"nothing leaves {topic}")
+        team.pass_time(0.5)
+    if team.site.has_defaults:
+        team.command("topic", "update", topic, "--retention-time", "0")
+
+
 def add_topic(team):
     """Rolls out a version that also reads a topic whose oldest messages are gone."""
     if len(team.reads) == len(team.topics):
         drop_topic(team)
     [topic] = set(team.topics) - set(team.reads)
-
-    def keeps_its_first_messages():
-        queues = team.site.ask("topic", "describe", topic)["queueStates"]
-        return [f"the retention removes nothing from {topic}"] * (not any(one["minOffset"] for one in queues))
-
-    team.traffic.burst(12, topic)
-    team.wait(keeps_its_first_messages, pause=2)
+    lose_oldest_messages(team, topic)
     team.reads[topic] = set(team.random.sample(TAGS, team.random.randint(2, 3)))
     if team.random.random() < 0.25:
         declare(team, topic)
@@ -179,18 +191,9 @@ def kill_consumer(team):
 
 def crash(team, choose):
     """Kills the server that `choose` returns, and starts it again."""
-    site = team.site
-
-    def kill_and_restart():
-        victim.kill()
-        team.note(f"{victim.name} was killed")
-        site.cluster.start([victim])
-        site.await_servers()
-        site.back_since = time.monotonic()
-
-    with site.alone():
+    with team.site.alone():
         victim = choose()
-        in_a_rush(team, kill_and_restart)
+        in_a_rush(team, lambda: team.site.restart(victim))
 
 
 def kill_leader(team):
@@ -277,10 +280,6 @@ def reset_forward(team):
     team.traffic.burst(12, topic)
 
 
-def now():
-    return datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds")
-
-
 def finalize(team):
     team.command("--timeout=20s", "cluster", "finalize")
 
@@ -305,14 +304,22 @@ def fail_once(team):
     try_faulty_version(team, 1, lambda faulty: sum(one.fails for one in faulty.deliveries()) >= 2)
 
 
+def make_dead_letters(team):
+    def has_two(_):
+        listed = team.site.run("dlq", "list", team.group).stdout.splitlines()
+        return sum(json.loads(line).get("state") != "handled" for line in listed) >= 2
+
+    team.command("group", "update", team.group, "--max-attempts", 1)
+    try_faulty_version(team, 1000, has_two)
+    team.command("group", "update", team.group, "--max-attempts", 17)
+
+
 def with_dead_letters(team, remedy):
     """Calls `remedy` until nothing is missing."""
     if team.is_ordered:  # a letter that is given back would come after newer messages, as documented
         fail_once(team)
         return
-    team.command("group", "update", team.group, "--max-attempts", 1)
-    try_faulty_version(team, 1000, lambda _: team.site.run("dlq", "list", team.group).stdout.count("\n") >= 2)
-    team.command("group", "update", team.group, "--max-attempts", 17)
+    make_dead_letters(team)
     team.catch_up(meanwhile=remedy)
 
 

@@ -29,6 +29,8 @@ class Team:
     traffic_kind = Traffic
     size = MEMBERS
     topic_type = None  # if its order does not decide that
+    topic_settings = ()
+    holds_messages = True  # its subscription does that while no member runs
     # The retention removes its messages within seconds, unless a group that subscribes still needs them.
     retention = ("--retention-time", "4s", "--keep-unconsumed", "1h")
 
@@ -114,6 +116,9 @@ class Team:
             self.traffic.burst(8)
             self.stop_member(old)
 
+    def before_holidays(self):
+        """Its traffic has paused."""
+
     # Restores, as docs/restore.md says.
 
     def during_lost_time(self):
@@ -194,18 +199,15 @@ class Team:
         queues = why.get("description", {}).get("queues", [])
         return not why["missing"] and not any(int(queue["lag"]) for queue in queues)
 
-    def health(self):
-        return json.loads(self.site.run("cluster", "health").stdout or "{}")
-
     def seems_well(self):
         """What troubles other teams does not count."""
-        health = self.health()
+        health = self.site.health()
         return bool(health) and not health["problems"] and self.group not in health["troubledNames"]
 
     def await_alarm(self):
         """No member runs, and messages wait. A new leader may give the members some time to come back."""
         began = time.monotonic()
-        while self.group not in self.health().get("troubledNames", ()):
+        while self.group not in self.site.health().get("troubledNames", ()):
             is_in_time = time.monotonic() < max(began, self.site.back_since) + 2 * STALL_SECONDS
             check(is_in_time, "no member runs and messages wait, but `cluster health` does not name the group")
             self.pass_time(1)

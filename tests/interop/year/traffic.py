@@ -53,6 +53,10 @@ class Traffic:
         while not self._stopped.wait(TRICKLE_SECONDS):
             self._send()
 
+    def paused(self):
+        """A context in which nothing is sent."""
+        return self._sending
+
     def take_number(self):
         """For a message that somebody else sends."""
         with self._sending:
