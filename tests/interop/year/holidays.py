@@ -142,8 +142,10 @@ PLANS = [stay_away, stay_suspended, leave_dead_letters, outlast_own_limit]
 def deal(teams, guests, long, chance):
     """In a long year, a team with push consumers takes each plan, and another one stays away once."""
     dealt = {team.name: [stay_away if team.holds_messages else keep_working] for team in guests}
-    deck = chance.sample([*PLANS, keep_working], len(PLANS) + 1)
-    for team, plan in zip(teams, itertools.cycle(deck)):
+    others = [plan for plan in (*PLANS, keep_working) if plan is not leave_dead_letters]
+    deck = [leave_dead_letters, *chance.sample(others, len(others))]
+    concurrent_first = sorted(chance.sample(teams, len(teams)), key=lambda team: team.is_ordered)
+    for team, plan in zip(concurrent_first, itertools.cycle(deck)):
         dealt[team.name] = chance.sample(PLANS, len(PLANS)) if long else [plan]
     return dealt
 
