@@ -3,8 +3,10 @@
 import contextlib
 import time
 
+from context import check
+
 from . import steps
-from .judge import Judge
+from .judge import Judge, names
 from .traffic import TAGS
 
 AWAY_SECONDS = steps.FILTER_SECONDS + 70  # the server may notice late that a member has gone
@@ -116,13 +118,26 @@ def bring_filter_back(team):
         (roll_back if team.is_classic else lose_only_worker)(team, topic, tag)
 
 
+def undelete_subscription(team):
+    """It is deleted by mistake while its members are away. Older programs cannot bring it back."""
+    if "undelete" not in team.site.run("subscription", "--help").stdout:
+        return
+    topic = team.random.choice(sorted(team.reads))
+    team.scale(0)
+    team.traffic.burst(12, topic)
+    team.command("subscription", "delete", team.group, topic, "--force")
+    team.traffic.burst(12, topic)
+    check(names(str(team.command("subscription", "deleted")), team.group), "the deleted subscription is not listed")
+    team.command("subscription", "undelete", team.group, topic)
+    team.judge.recount(team.traffic.take_number())
+    team.scale(team.size)
+
+
 def deal(teams, long, chance):
     """For the teams with push consumers. In a short year, one of each protocol takes a quick step."""
     classic, others = [one for one in teams if one.is_classic], [one for one in teams if not one.is_classic]
     if long:
-        return {
-            one.name: [create_group_early, *[start_one_by_one] * (not one.is_classic), bring_filter_back]
-            for one in teams
-        }
+        usual = [create_group_early, bring_filter_back, undelete_subscription]
+        return {one.name: [start_one_by_one] * (not one.is_classic) + usual for one in teams}
     kinds = ((classic, create_group_early), (others, start_one_by_one))
     return {chance.choice(some).name: [step] for some, step in kinds if some}
