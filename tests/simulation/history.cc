@@ -156,7 +156,8 @@ void History::NoteIfLate(const std::string& group, const Place& place, const std
   const Line& line = LineOf(group, place);
   const auto open = line.find(place);
   const bool is_last_delivery = open != line.end() && open->second.handle == handle;
-  if (!is_last_delivery && term_of_handle_[handle] < term) late_[&line].emplace_back(place, term);
+  const bool is_first_report = reported_.insert(handle).second;
+  if (!is_last_delivery && (term_of_handle_[handle] < term || is_first_report)) late_[&line].emplace_back(place, term);
 }
 
 void History::Acknowledged(const std::string& group, const Place& place, const std::string& handle, Term term, absl::Duration came, absl::Duration at) {

@@ -131,6 +131,7 @@ class History {
   std::map<InGroup, Ack> ended_;
   std::map<std::string, Term> term_of_handle_;
   std::map<const Line*, std::vector<std::pair<Place, Term>>> late_;  // with the leader that was told
+  std::set<std::string> reported_;                                   // handles
   std::map<InGroup, Term> ended_unanswered_;  // The next message came before the answer. A crash can undo that end too.
   std::map<InGroup, std::string> stories_;
   std::map<Term, absl::Duration> last_ack_;                        // that the leader of a term took

@@ -121,7 +121,11 @@ uint32_t OrderedQueue::Hold(int64_t offset) {
   std::optional<uint64_t> id = std::exchange(followed_, std::nullopt);
   if (const auto line = id ? lines_.find(*id) : lines_.end(); line == lines_.end() || line->second.waiting != offset) id = FindLine(offset);
   if (!id) return ++last_hold_;  // done: nothing is held
-  if (Find(offset) == nullptr) AddFlight(*id, lines_.find(*id)->second, offset);
+  if (const Flight* const known = Find(offset)) {
+    if (!CountsAsOut(*known)) NoteOvertaken(offset, *known);  // A client that asks for a lost answer has no listener for it.
+  } else {
+    AddFlight(*id, lines_.find(*id)->second, offset);
+  }
   const uint32_t hold = GroupQueue::Hold(offset);
   flights_.Find(offset)->acked = false;
   Settle(*id);
@@ -142,8 +146,11 @@ bool OrderedQueue::MarkDone(int64_t offset, index::Outcome how) {
   const std::optional<uint64_t> id = FindLine(offset);
   if (!id) return false;
   Line& line = lines_.find(*id)->second;
+  const Flight* const its = Find(offset);
+  if (its != nullptr && how == index::Outcome::kAcknowledged) late_.NoteAcknowledgement(offset, its->serial);  // so that its repeat is not late
+  if (its != nullptr && how != index::Outcome::kAcknowledged) NoteOvertaken(offset, *its);
   if (offset != line.head) {
-    const bool known = Find(offset) != nullptr;
+    const bool known = its != nullptr;
     // Delivered by an earlier leader that had no time to say so: done for good.
     Flight& flight = known ? *flights_.Find(offset) : AddFlight(*id, line, offset);
     if (flight.state == Flight::State::kHeld) flight.hold = 0;  // nobody delivers it any more
@@ -153,9 +160,9 @@ bool OrderedQueue::MarkDone(int64_t offset, index::Outcome how) {
   }
   ++ended[how];
   int64_t counts_from = kNone;  // notes whose time ended before this one are void
-  if (const Flight* const head = Find(offset)) {
-    if (head->state == Flight::State::kHeld) {
-      counts_from = head->until_ms;
+  if (its != nullptr) {
+    if (its->state == Flight::State::kHeld) {
+      counts_from = its->until_ms;
       for (const int64_t behind : line.flights) {
         Flight& flight = *flights_.Find(behind);
         if (CountsAsOut(flight)) flight.passed_over = true;
@@ -397,6 +404,7 @@ void OrderedQueue::ResetTo(int64_t cursor) {
   offered_ = lowest_delivered_ = kNone;
   unsettled_in_line_.clear();
   unsettled_from_ = cursor;
+  late_ = {};
 }
 
 int64_t OrderedQueue::MoveUp(int64_t to, index::Outcome how) {

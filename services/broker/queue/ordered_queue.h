@@ -12,6 +12,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "services/broker/queue/group_queue.h"
+#include "services/broker/queue/late_listeners.h"
 #include "services/broker/queue/offset_set.h"
 
 namespace fulmar::broker {
@@ -86,10 +87,12 @@ class OrderedQueue : public GroupQueue {
   void SetPaused(bool is_paused) { is_paused_ = is_paused; }
   bool is_paused() const { return is_paused_; }
 
-  // ---- listeners from before a change of leader or a reset
+  // ---- listeners that finish late
   // A listener has had `offset` until now. The later messages of its message group come again: those that are done if they lie at `from` or
   // above, and those in flight after their listeners have finished. Returns whether there were any.
   virtual bool RepeatAfter(int64_t offset, int64_t from, int64_t now_ms);
+  // For an acknowledgement of this leader's delivery that no longer counts. Returns whether its listener was overtaken, and has not reported before.
+  bool NoteLateAcknowledgement(int64_t offset, uint32_t serial) { return late_.NoteAcknowledgement(offset, serial); }
   // Whether a listener may still have this message from the last leader: it was open when the progress was restored, and
   // NoteSettledAtLastLeader() has not been called for it or for a later one of its message group.
   bool MayBeOutAtLastLeader(int64_t offset) const;
@@ -165,6 +168,10 @@ class OrderedQueue : public GroupQueue {
   // Nothing: the next leader takes the message for one that was never delivered.
   static std::optional<index::InFlight> SavedInOrder(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady);
   void RestoreInOrder(const index::InFlight& saved, const RestoreTimes& times, Flight& flight);
+  // The message is delivered again, or ends without an acknowledgement.
+  void NoteOvertaken(int64_t offset, const Flight& flight) {
+    if (flight.serial != 0 && !flight.nacked && !flight.acked) late_.NoteOvertaken(offset);
+  }
   // The part of RepeatAfter() that concerns flights.
   bool RepeatFlightsAfter(int64_t offset, const Line& line, int64_t now_ms);
   // The front goes over messages that an earlier leader delivered. False: too far, or the index cannot be read.
@@ -198,6 +205,7 @@ class OrderedQueue : public GroupQueue {
   // From where the last leader's deliveries may be unsettled: for these lines, and for all others.
   absl::flat_hash_map<uint64_t, int64_t> unsettled_in_line_;
   int64_t unsettled_from_ = front();
+  LateListeners late_;
 };
 
 }  // namespace fulmar::broker

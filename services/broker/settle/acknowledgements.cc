@@ -181,11 +181,13 @@ bool Acknowledgements::RepeatIfLate(const Target& target, const ClientRef& clien
   const bool has_left_channel = readers != nullptr && target.state != GroupQueue::Handle::kCurrent &&
                                 !readers->members.Has(ClientHash(client.client_id, client.nonce), ChannelAt(target));
   if (has_left_channel && listener == Listener::kGaveUp) return false;
+  // A listener whose time is over may also ask for more. It is still at work then, so only its acknowledgement counts.
+  const bool was_overtaken = listener == Listener::kFinished && context_.IsOwn(handle) && order->NoteLateAcknowledgement(handle.offset, handle.serial);
   // What the group never had stays so: the messages before its start, and those that a reset has skipped.
   std::optional<int64_t> from;
   if (queue.reset_mark.Voids(handle)) {
     from = queue.reset_mark.offset();
-  } else if (has_left_channel || (!context_.IsOwn(handle) && (!IsOfLastLeader(handle) || order->MayBeOutAtLastLeader(handle.offset)))) {
+  } else if (has_left_channel || was_overtaken || (!context_.IsOwn(handle) && (!IsOfLastLeader(handle) || order->MayBeOutAtLastLeader(handle.offset)))) {
     from = std::min(order->counts().began, queue.reset_mark.offset().value_or(INT64_MAX));
   }
   if (!from || !order->RepeatAfter(handle.offset, std::max({*from, queue.queue.counters.min, queue.queue.doomed_below}), context_.NowMs())) return false;

@@ -25,8 +25,8 @@ namespace fulmar::broker {
 //   its time is over, but nobody took it since                         accepted: the work is done, so why do it twice
 //   made by an earlier leader                                          accepted, unless this leader delivered it again
 //
-// In an ordered group, a listener from before a change of leader or a reset may finish its message after later ones of the message group.
-// The shard cannot wait for it, because a crash leaves no trace of the last deliveries. So when that listener reports, the later ones come again.
+// In an ordered group, a listener may finish its message after later ones of the message group: after its invisible time, a change of leader or a reset.
+// The shard cannot wait for it, because it may be dead. So when that listener reports, the later ones come again.
 class Acknowledgements {
  public:
   Acknowledgements(ShardContext& context, Consumers& consumers, ProgressFlusher& progress, QueueChanges& changes,

@@ -13,6 +13,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/broker/queue/late_listeners.h"
 #include "services/broker/state/batch_handle.h"
 #include "services/broker/testing/shard_world.h"
 #include "services/common/monitoring/log.h"
@@ -69,6 +70,12 @@ class LastMessageTest : public testing::Test {
     if (got.empty()) return "";
     EXPECT_EQ(ShardWorld::Body(got.front()), body);
     return got.front().receipt_handle;
+  }
+  // Returns the handle of the next message, whose listener is still at work when its invisible time has ended.
+  std::string GetAndOverrun() {
+    const auto got = world.Receive("orders", "g", {.max_messages = 1, .invisible_duration = absl::Seconds(10)});
+    world.scheduler.RunFor(absl::Seconds(11));
+    return got.value().front().receipt_handle;
   }
   bool Ack(const std::string& handle) { return world.Ack("orders", "g", handle).ok(); }
   std::vector<std::string> Rest() { return world.Drain("orders", "g"); }
@@ -172,6 +179,58 @@ TEST_F(LastMessageTest, AListenerThatOutlastsACrashIsFollowedByTheLaterMessages)
   EXPECT_FALSE(Ack(slow));
 
   EXPECT_THAT(Rest(), ElementsAre("a-2", "a-3"));
+}
+
+TEST_F(LastMessageTest, AListenerThatOutlastsItsInvisibleTimeIsFollowedByTheLaterMessagesOnceForEachDelivery) {
+  const std::string slow = GetAndOverrun();
+  const std::string slower = GetAndOverrun();
+  const std::string quick = Get("a-1");
+  ASSERT_TRUE(Ack(quick));
+  ASSERT_THAT(Rest(), ElementsAre("a-2", "a-3"));
+
+  EXPECT_FALSE(Ack(quick));
+  EXPECT_THAT(Rest(), IsEmpty()) << "the repeat of an acknowledgement that has counted is not late";
+  for (const std::string& handle : {slow, slower}) {
+    EXPECT_FALSE(Ack(handle));
+    EXPECT_THAT(Rest(), ElementsAre("a-2", "a-3"));
+    EXPECT_FALSE(Ack(handle));
+    EXPECT_THAT(Rest(), IsEmpty());
+  }
+}
+
+TEST_F(LastMessageTest, ALateListenerThatAsksForMoreTimeIsFollowedWhenItHasFinished) {
+  const std::string slow = GetAndOverrun();
+  ASSERT_THAT(Rest(), ElementsAre("a-1", "a-2", "a-3"));
+  EXPECT_FALSE(world.Change("orders", "g", slow, absl::Minutes(1)).ok());
+  EXPECT_THAT(Rest(), IsEmpty());
+
+  EXPECT_FALSE(Ack(slow));
+  Crash();
+
+  EXPECT_THAT(Rest(), ElementsAre("a-2", "a-3"));
+}
+
+TEST_F(LastMessageTest, AListenerWhoseMessageHasBecomeADeadLetterIsFollowedByTheLaterMessages) {
+  world.definitions.SetVersion(1000);
+  world.definitions.UpdateGroup({.name = "g", .retry = {.max_attempts = 1}}, [](const auto&) {});
+  LetProgressBeWritten();
+  const std::string slow = GetAndOverrun();
+  ASSERT_THAT(Rest(), ElementsAre("a-2", "a-3"));
+
+  EXPECT_FALSE(Ack(slow));
+
+  EXPECT_THAT(Rest(), ElementsAre("a-2", "a-3"));
+}
+
+TEST(LateListenersTest, AnAcknowledgementCountsAsLateWhereListenersWereForgotten) {
+  LateListeners late;
+  for (int64_t offset = 0; std::cmp_less_equal(offset, LateListeners::kMostMessages); ++offset)
+    late.NoteOvertaken(2 * offset);
+
+  EXPECT_TRUE(late.NoteAcknowledgement(0, 7));
+  EXPECT_FALSE(late.NoteAcknowledgement(1, 7));
+  EXPECT_TRUE(late.NoteAcknowledgement(2, 7));
+  EXPECT_FALSE(late.NoteAcknowledgement(2, 7));
 }
 
 TEST_F(LastMessageTest, AListenerThatOutlastsAResetIsFollowedByTheLaterMessagesAlsoUnderTheNextLeader) {

@@ -12,6 +12,13 @@ namespace {
 using Fate = QueueModel::Fate;
 using Handle = GroupQueue::Handle;
 
+bool HasGoneOnAfter(const QueueModel& model, size_t i) {
+  for (size_t j = i + 1; j < model.size(); ++j) {
+    if (model.SameGroup(i, j) && model.messages[j].fate != Fate::kOpen) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 GroupModel::GroupModel(const std::vector<QueueContents>& topic, const Options& options) : topic_(topic), options_(options), queues_(topic.size()) {
@@ -274,6 +281,8 @@ void GroupModel::Acknowledged(uint32_t number, bool ok) {
     return true;
   };
   Keep(queue, fits, [&] { return absl::StrCat("the ", Name(ticket), ok ? " was accepted" : " was refused"); });
+  const auto is_done = [&](const State& state) { return state.model.messages[static_cast<size_t>(ticket.offset)].fate == Fate::kDone; };
+  if (ok) tickets_[number].has_ended_it = std::ranges::all_of(queues_[queue].possible, is_done);
 }
 
 std::optional<uint32_t> GroupModel::Changed(uint32_t number, int64_t invisible_ms, const absl::StatusOr<std::string>& handle) {
@@ -434,10 +443,18 @@ bool GroupModel::MayBeLate(uint32_t number) const {
   return std::ranges::any_of(queues_[static_cast<size_t>(ticket.queue)].possible, [&](const State& state) {
     const QueueModel& model = state.model;
     if (i >= model.size() || (ticket.life == life_ - 1 && Worth(state, number) == Handle::kCurrent)) return false;
-    for (size_t j = i + 1; j < model.size(); ++j) {
-      if (model.SameGroup(i, j) && model.messages[j].fate != Fate::kOpen) return true;
-    }
-    return model.messages[i].repeats;
+    return HasGoneOnAfter(model, i) || model.messages[i].repeats;
+  });
+}
+
+bool GroupModel::MayBeOvertaken(uint32_t number) const {
+  const Ticket& ticket = tickets_[number];
+  const auto is_of_its_message = [&](const Ticket& other) { return other.queue == ticket.queue && other.offset == ticket.offset; };
+  if (!options_.in_order || ticket.life != life_) return false;
+  if (ticket.has_ended_it && std::none_of(tickets_.begin() + number + 1, tickets_.end(), is_of_its_message)) return false;
+  const auto i = static_cast<size_t>(ticket.offset);
+  return std::ranges::any_of(queues_[static_cast<size_t>(ticket.queue)].possible, [&](const State& state) {
+    return i < state.model.size() && Worth(state, number) != Handle::kCurrent && HasGoneOnAfter(state.model, i);
   });
 }
 

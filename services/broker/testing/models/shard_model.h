@@ -58,6 +58,7 @@ class GroupModel {
     int32_t attempt = 0;
     int life = 0;                   // between two restarts
     std::string handle;
+    bool has_ended_it = false;      // its acknowledgement has made the message done
   };
   // Borrows the contents, to which the owner adds.
   GroupModel(const std::vector<QueueContents>& topic, const Options& options);
@@ -88,6 +89,8 @@ class GroupModel {
   uint32_t tickets() const { return static_cast<uint32_t>(tickets_.size()); }
   // Whether the use of this ticket may make later messages of its message group come again. shard_last_message_test judges that.
   bool MayBeLate(uint32_t ticket) const;
+  // The same for its acknowledgement alone, if the message was taken from its listener without a restart or a reset.
+  bool MayBeOvertaken(uint32_t ticket) const;
   // Only one state is possible.
   bool Sure() const;
   int64_t Backlog() const;  // not done, at most

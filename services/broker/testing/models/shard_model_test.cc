@@ -374,6 +374,7 @@ void ModelRun::UseTicket(Consumer& consumer) {
   const std::string name = absl::StrCat(group, " #", number, " ", ticket.queue, "/", ticket.offset);
   const int64_t choice = Below(100);
   if (choice < 75) {
+    if (model.MayBeOvertaken(number)) return;
     std::optional<absl::StatusOr<std::vector<absl::Status>>> answer;
     world_.shard->Ack({.client = {.client_id = "consumer"}, .topic = kTopic, .group = group, .entries = {{ticket.handle, ""}}},
                       [&](auto result) { answer = std::move(result); });
