@@ -118,7 +118,7 @@ def _(context):
     await_stored(server, "halves", ROWS, 3)
 
 
-@case("classic sends: topics of every type take messages of every kind", gate=True)
+@case("classic sends: topics of every type take messages of every kind, but a priority needs its type", gate=True)
 def _(context):
     server = context.server()
     producer = Producer(server)
@@ -126,7 +126,7 @@ def _(context):
         b"plain": {},
         b"key": {"__SHARDINGKEY": "k"},
         b"key of Go": {"SHARDING_KEY": "k"},
-        b"priority": {"_SYS_MSG_PRIORITY_": 3},
+        b"lowest": {"_SYS_MSG_PRIORITY_": 0},
         b"due": {"TIMER_DELIVER_MS": in_ms(-0.05)},
         b"delayed": {"TIMER_DELAY_MS": 20},
     }
@@ -144,7 +144,12 @@ def _(context):
             {*kinds, b"half"},
             topic,
         )
-        same((queues[b"plain"], queues[b"priority"]), ("0", "3") if topic == "priority" else ("1", "1"), topic)
+        urgent = producer.offer(topic, b"urgent", 1, _SYS_MSG_PRIORITY_=3)
+        if topic == "priority":
+            same((queues[b"plain"], urgent.fields["queueId"]), ("0", "3"), topic)
+        else:
+            same(queues[b"plain"], "1", topic)
+            check(urgent.code and "send them to a topic of type priority" in urgent.remark, urgent)
     refusal = server.run_ctl("send", "fifo", "from a gRPC producer").stderr
     check("does not take normal messages: send them to a topic of type normal or mixed" in refusal, refusal)
 

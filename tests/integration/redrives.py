@@ -25,14 +25,13 @@ def _(context):
         producer = Producer(server).heartbeat()
         odd = {"TAGS": "a|b", "CORRELATION_ID": "7", "lines": "one\ntwo", "long": "x" * 20_000}
         odd |= {"__SHARDINGKEY": "k"} if kind == "normal" else {}
-        for number in range(8):
-            producer.store("t", b"%d" % number, 2, **odd)
-        originals = stored_in(server, 2, 0)
+        (queue,) = {int(producer.store("t", b"%d" % number, 2, **odd).fields["queueId"]) for number in range(8)}
+        originals = stored_in(server, queue, 0)
         fail_all(server, 8, delay_level=DEAD)
 
         same(server.ctl("dlq", "redrive", "g").splitlines()[-1], "8 redriven")
 
-        copies = stored_in(server, 2, 8)
+        copies = stored_in(server, queue, 8)
         same([one.body for one in copies], [one.body for one in originals], f"in a {kind} topic")
         for copy, original in zip(copies, originals, strict=True):
             same(copy.properties, original.properties | {"FULMAR_REDRIVE_COUNT": "1"})

@@ -204,6 +204,12 @@ def _(trial, names):
         trial.store(b"%d" % queue, queue, **{name: "key"})
     check(trial.is_held_back(), "messages with one key come side by side")
 
+    normal = Trial(trial.server)
+    normal.create("--type", "normal")
+    for queue, name in enumerate(names * 2):
+        normal.store(b"%d" % queue, queue, **{name: "key"})
+    check(normal.is_held_back(), "they come side by side in a normal topic")
+
 
 @probe("message", "honoured", "_SYS_MSG_PRIORITY_")
 def _(trial, names):

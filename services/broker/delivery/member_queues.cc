@@ -476,7 +476,8 @@ void MemberQueues::DescribeBacklogInOrder(const Topic& topic, TopicState& state)
     const bool may_lock = topic.definition.has_ordered_listeners
                               ? members_.Has(group) || clients_.MembersOf(group).empty()
                               : members_.Has(group) && std::ranges::any_of(topic.queues, is_locked);
-    if (!may_lock && reader.group->definition.order != index::DeliveryOrder::kFifo) return;
+    const bool keeps_keys = reader.ordered() && !index::HasMessageGroups(topic.definition.type);
+    if (!may_lock && !keeps_keys && reader.group->definition.order != index::DeliveryOrder::kFifo) return;
     const int64_t backlog = UnconsumedOf(reader);
     if (backlog <= state.backlog_in_order) return;
     state.behind_in_order = group;

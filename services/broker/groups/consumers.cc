@@ -37,7 +37,7 @@ std::optional<Basis> BasisOfAdopted(const index::QueueProgress& progress, const 
 }
 
 bool HasOldOrder(const Subscription& subscription) {
-  return subscription.ordered() != index::InOrder(subscription.group->definition, subscription.topic->definition) ||
+  return subscription.ordered() != GetsInOrder(*subscription.group, *subscription.topic) ||
          (subscription.channels() != nullptr) != subscription.ShouldSelectChannels();
 }
 
@@ -437,7 +437,7 @@ void Consumers::BeginAgain(Subscription& own, absl::FunctionRef<void(SubscribedQ
 void Consumers::Reorder(Subscription& subscription) {
   if (!subscription.HasDefinitionsIn(context_.state) || !HasOldOrder(subscription)) return;
   const bool begins_again = subscription.ordered_ || subscription.ShouldSelectChannels();
-  subscription.ordered_ = index::InOrder(subscription.group->definition, subscription.topic->definition);
+  subscription.ordered_ = GetsInOrder(*subscription.group, *subscription.topic);
   subscription.channels_ = subscription.ShouldSelectChannels() ? std::make_unique<ChannelReaders>() : nullptr;
   if (subscription.channels() != nullptr) on_selects_channels_(subscription);
   if (begins_again) subscription.batches = {};

@@ -87,7 +87,7 @@ Subscription::Subscription(uint64_t its_id, Group& its_group, Topic& its_topic,
       waiting(*this, lines),
       succession(instance == nullptr ? nullptr : std::make_unique<Succession>()),
       change_mark(changes),
-      ordered_(index::InOrder(its_group.definition, its_topic.definition)),
+      ordered_(GetsInOrder(its_group, its_topic)),
       channels_(ShouldSelectChannels() ? std::make_unique<ChannelReaders>() : nullptr) {}
 
 bool Subscription::IsOthersChannel(uint64_t channel, uint64_t client, const ClientTable& clients) const {

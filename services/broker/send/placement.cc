@@ -56,8 +56,16 @@ absl::Status CheckSentKind(index::TopicType type, const SendCommand& command) {
                                                       ": send them to a topic of type ", kind.topics));
 }
 
-bool GoesToHomeQueue(const Topic& topic, const SendCommand& command, const NewMessage& message) {
-  return message.group_hash != 0 && (!command.is_classic || index::HasMessageGroups(topic.definition.type));
+bool GoesToHomeQueue(const NewMessage& message) { return message.group_hash != 0; }
+
+// Priority 0 is the lowest, which a message also has if it names none. Copies were accepted elsewhere.
+absl::Status CheckSentPriority(const Topic& topic, const SendCommand& command, const NewMessage& message) {
+  if (message.priority == 0 || !command.is_classic || command.are_copies ||
+      topic.definition.type == index::TopicType::kPriority)
+    return absl::OkStatus();
+  return errors::MessagePropertyConflict(absl::StrCat(
+      "topic '", command.topic,
+      "' does not take messages with a priority: send them to a topic of type priority, or remove _SYS_MSG_PRIORITY_"));
 }
 
 absl::Status NoQueueOfThatNumber(const Topic& topic, int32_t queue) {
@@ -74,6 +82,7 @@ absl::Status CheckPlaces(const Topic& topic, const SendCommand& command, const S
   const int32_t choices =
       std::max(static_cast<int32_t>(topic.queues.size()), options.auto_create_topics ? options.auto_create_queues : 0);
   for (const NewMessage& message : command.messages) {
+    FULMAR_RETURN_IF_ERROR(CheckSentPriority(topic, command, message));
     if (command.are_copies && static_cast<size_t>(message.queue) >= topic.queues.size())
       return NoQueueOfThatNumber(topic, message.queue);
     if (command.type == sent_as::kFifo && message.group_hash == 0 && !command.are_copies && !command.is_classic)
@@ -82,8 +91,7 @@ absl::Status CheckPlaces(const Topic& topic, const SendCommand& command, const S
     if (command.type == sent_as::kLite && message.group_hash == 0 && topic.definition.type == index::TopicType::kLite)
       return errors::IllegalLiteTopic(
           absl::StrCat("message '", message.message_id.view(), "' of type LITE has no channel"));
-    if (command.queue >= choices && topic.definition.type != index::TopicType::kPriority &&
-        !GoesToHomeQueue(topic, command, message))
+    if (command.queue >= choices && topic.definition.type != index::TopicType::kPriority && !GoesToHomeQueue(message))
       return NoQueueOfThatNumber(topic, command.queue);
     // Its message group or origin lets it go to no other queue.
     if (topic.definition.earlier && QueueOf(topic, command, message).value_or(0) >= topic.definition.earlier->queues)
@@ -103,7 +111,7 @@ std::optional<int32_t> QueueOf(const Topic& topic, const SendCommand& command, c
   const size_t queues = topic.queues.size();
   if (topic.definition.type == index::TopicType::kPriority) return PriorityLevel(message.priority, topic.open_queues());
   // Clients of different languages would choose different queues; all messages of a group must lie in one.
-  if (GoesToHomeQueue(topic, command, message)) return static_cast<int32_t>(message.group_hash % queues);
+  if (GoesToHomeQueue(message)) return static_cast<int32_t>(message.group_hash % queues);
   if (command.are_copies) return message.queue;
   if (command.queue >= 0) return command.queue % static_cast<int32_t>(topic.open_queues());
   return std::nullopt;

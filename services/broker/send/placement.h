@@ -19,14 +19,14 @@ inline constexpr uint8_t kNormal = 1, kFifo = 2, kDelay = 3, kTransaction = 4, k
 // Of the protocol's SystemProperties. The last value of a field counts.
 inline constexpr uint32_t kTypeField = 6, kMessageGroupField = 17;
 
-// The type of a topic binds gRPC producers only, as in RocketMQ. A lite topic binds all.
+// The type of a topic binds gRPC producers only, as in RocketMQ. Channels and priorities need their type for all.
 // Errors: MessagePropertyConflict, IllegalMessageGroup, IllegalLiteTopic, BadRequest (no such queue).
 absl::Status CheckPlaces(const Topic& topic, const SendCommand& command, const ShardOptions& options);
 
 // Whether the messages must go to the shard that has the topic's message groups.
 bool NeedsHomeShard(const Topic& topic, const SendCommand& command);
 
-// By the message's priority or message group if the topic has such, else the one that its producer chose.
+// By the message's priority in a topic of that type, else by its message group, else the one that its producer chose.
 // Nothing: any queue will do. `command` has passed CheckPlaces().
 std::optional<int32_t> QueueOf(const Topic& topic, const SendCommand& command, const NewMessage& message);
 

@@ -156,7 +156,7 @@ SendCommand RedriveOf(MessageView letter, const index::TopicDefinition& target, 
   message.message_id = letter.message_id;
   message.tag_hash = letter.tag_hash;
   if (waits) message.delivery_ms = sent.due_ms;
-  message.priority = sent.priority.value_or(0);
+  if (target.type == index::TopicType::kPriority) message.priority = sent.priority.value_or(0);
   message.dedup_text = absl::StrCat(unique);
   message.group_hash = letter.group_hash;
   message.queue = queue;

@@ -258,6 +258,7 @@ absl::Status ShardState::ApplyRecord(const log::AppliedRecord& record, Changes& 
 void ShardState::AttachQueues(Topic& topic) {
   for (int32_t id = static_cast<int32_t>(topic.queues.size()); id < topic.definition.queues; ++id) {
     topic.queues.push_back(&EnsureQueue({topic.definition.topic_id, id}));
+    topic.has_groups |= topic.queues.back()->has_groups();
   }
 }
 
@@ -292,7 +293,7 @@ void ShardState::AddEntry(index::QueueId id, const index::QueueEntry& entry, Cha
   }
   entries_.Append(id, entry);
   queue.recent.Add(entry);
-  if (entry.group != 0) NoteInGroup(queue, entry);
+  if (entry.group != 0) NoteInGroup(queue, entry, changes);
   if (queue.recent.WantsToBeLong()) LengthenRing(queue, entry.store_time_ms);
   const bool has_single_row = queue.has_groups() && entry.offset < queue.groups->singles_below;
   added_.entry_rows += queue.has_copies() ? 2 : has_single_row ? 1 : 0;

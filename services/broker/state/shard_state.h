@@ -105,6 +105,7 @@ struct Topic {
   std::vector<int64_t> ends;      // where its queues ended: that is in the log, or on its way there
   bool left = false;              // the authority does not count this shard any more, or the topic is deleted
   std::vector<Queue*> queues;     // ids 0, 1, ...
+  bool has_groups = false;        // in one of these queues
   uint32_t next_queue = 0;        // round robin of sends
   uint64_t messages_in = 0, bytes_in = 0;
 
@@ -125,6 +126,14 @@ struct Group {
   uint64_t number = 0;    // ShardState::groups_added() when it came
 };
 
+// Whether the group gets the topic's message groups in order. Classic producers can send such messages to a topic of any type. Order has its price, so a
+// topic whose type has no message groups pays it only once it has one on this shard. Dead letters keep their message group, but not its order.
+inline bool GetsInOrder(const Group& group, const Topic& topic) {
+  const index::TopicDefinition& definition = topic.definition;
+  const bool has_keys = topic.has_groups && definition.type != index::TopicType::kPriority && !definition.name.starts_with('%');
+  return (has_keys && group.definition.order == index::DeliveryOrder::kByTopic) || index::InOrder(group.definition, definition);
+}
+
 // What one Apply() changed, for those who wait.
 struct Changes {
   std::vector<Queue*> grown;                                       // more can be delivered
@@ -132,7 +141,7 @@ struct Changes {
   std::vector<std::pair<Queue*, int64_t>> moved;                   // their first messages are gone, beginning with this offset
   std::vector<std::string> topics, groups;                         // copies made or changed
   std::vector<uint32_t> retention;                                 // ids of the topics whose rules of retention have changed
-  std::vector<uint32_t> retyped;                                   // ids of the topics whose type has changed
+  std::vector<uint32_t> retyped;                                   // ids of the topics that have a new type, or their first message group
   std::vector<std::pair<std::string, uint32_t>> deleted_topics;    // name, id
   std::vector<std::string> deleted_groups;
   // These keep their data under another name. The name that they had is among the deleted ones above.
@@ -323,7 +332,7 @@ class ShardState {
   void AddEntry(index::QueueId id, const index::QueueEntry& entry, Changes& changes);
   // These six are in shard_state_groups.cc.
   absl::Status LoadGroups();
-  void NoteInGroup(Queue& queue, const index::QueueEntry& entry);
+  void NoteInGroup(Queue& queue, const index::QueueEntry& entry, Changes& changes);
   absl::Status NoteInChannel(const MessageView& message, const log::AppliedRecord& record);
   // For a queue that the entry which is being applied has changed.
   absl::Status WriteGroups(Queue& queue);

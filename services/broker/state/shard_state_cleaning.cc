@@ -41,7 +41,7 @@ absl::Status ShardState::ApplyCarried(const log::AppliedRecord& record, Changes&
   if (counters.min == counters.next || entry.offset < counters.min) counters.min = entry.offset;
   counters.next = std::max(counters.next, entry.offset + 1);
   queue.newest_copy = record.position;
-  if (entry.group != 0) NoteInGroup(queue, entry);
+  if (entry.group != 0) NoteInGroup(queue, entry, changes);
   if (entry.group != 0) ReportDamage(NoteInChannel(message, record));
   queue.Edited();
   Touch(queue, changes);

@@ -27,7 +27,11 @@ absl::Status ShardState::LoadGroups() {
   return row->status();
 }
 
-void ShardState::NoteInGroup(Queue& queue, const index::QueueEntry& entry) {
+void ShardState::NoteInGroup(Queue& queue, const index::QueueEntry& entry, Changes& changes) {
+  if (Topic* const topic = queue.has_groups() ? nullptr : FindTopic(queue.id.topic_id)) {
+    const bool is_first = !std::exchange(topic->has_groups, true);
+    if (is_first && !index::HasMessageGroups(topic->definition.type)) changes.retyped.push_back(queue.id.topic_id);
+  }
   GroupsOfQueue& groups = queue.EnsureGroups();
   if (index_format_ < index::kIndexFormatWithBlocks || entry.copy.value != 0) {
     groups.singles_below = std::max(groups.singles_below, entry.offset + 1);

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "services/broker/state/shard_state.h"
 #include "services/broker/testing/shard_world.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/sim/test_seed.h"
@@ -127,6 +128,71 @@ TEST_F(ShardQueueOrderTest, NothingIsLostWhenTheGroupLeavesTheOrderToItsTopic) {
   SetOrder(index::DeliveryOrder::kByTopic);
 
   EXPECT_THAT(Get(), ElementsAre("2", "3"));
+}
+
+// The topic's type has no message groups, and the group has the default order.
+class ShardingKeyTest : public ShardQueueOrderTest {
+ protected:
+  ShardingKeyTest() {
+    world_.definitions.topics["t"].type = index::TopicType::kNormal;
+    world_.definitions.topics["t"].queues = 4;
+    world_.definitions.groups["g"].order = index::DeliveryOrder::kByTopic;
+  }
+
+  // As a classic producer does, which takes the queues in turn.
+  void StoreWithKeys(const std::vector<std::string>& bodies) {
+    for (const std::string& body : bodies) {
+      SendCommand command = ShardWorld::MakeFifo("t", {body});
+      command.is_classic = true;
+      command.queue = turn_++ % 4;
+      const auto send = [&](auto done) { world_.shard->Send(std::move(command), done); };
+      ASSERT_TRUE(world_.Ask<std::vector<SendOutcome>>(send).ok());
+    }
+  }
+
+ private:
+  int32_t turn_ = 0;
+};
+
+TEST_F(ShardingKeyTest, LaterMessagesOfAKeyWaitForOneThatHasFailedAlsoAfterARestart) {
+  world_.Start();
+  Store({"1", "2"});
+  ASSERT_THAT(Get(), testing::UnorderedElementsAre("1", "2"));
+  StoreWithKeys({"a-1"});
+  ASSERT_THAT(Get(), ElementsAre("a-1"));
+  GiveBack("a-1", absl::Minutes(1));
+  Ack("1");
+  Ack("2");
+
+  StoreWithKeys({"a-2", "a-3", "b-1"});
+  Store({"3", "4"});
+  EXPECT_THAT(world_.Drain("t", "g"), testing::UnorderedElementsAre("b-1", "3", "4"));
+  world_.Stop();
+  world_.Start();
+  EXPECT_THAT(Get(), IsEmpty());
+  world_.scheduler.RunFor(absl::Minutes(1));
+
+  EXPECT_THAT(world_.Drain("t", "g"), ElementsAre("a-1", "a-2", "a-3"));
+}
+
+TEST_F(ShardingKeyTest, AConcurrentGroupWaitsForNothing) {
+  world_.definitions.groups["g"].order = index::DeliveryOrder::kConcurrent;
+  world_.Start();
+  StoreWithKeys({"a-1"});
+  ASSERT_THAT(Get(), ElementsAre("a-1"));
+
+  StoreWithKeys({"a-2"});
+
+  EXPECT_THAT(Get(), ElementsAre("a-2"));
+}
+
+TEST_F(ShardingKeyTest, ATopicWithoutKeysPaysNothingForTheirOrder) {
+  Topic topic{.definition = {.name = "t"}};
+  EXPECT_FALSE(GetsInOrder(Group(), topic));
+  topic.has_groups = true;
+  EXPECT_TRUE(GetsInOrder(Group(), topic));
+  topic.definition.name = "%DLQ%g";
+  EXPECT_FALSE(GetsInOrder(Group(), topic));
 }
 
 }  // namespace
