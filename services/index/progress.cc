@@ -34,6 +34,7 @@ constexpr uint8_t kAutoRenew = 1, kWaitingRetry = 2, kAcknowledged = 4, kBatch =
 // What the flags of each version may say.
 constexpr std::array<uint8_t, kWithCounts + 1> kKnown = {0, kDeleted, kDeleted | kOrdered, 31, 31, 31};
 constexpr std::array<uint8_t, kWithCounts + 1> kKnownOfMessage = {0, 7, 7, 31, 31, 255};
+constexpr uint32_t kHadConsumerField = 115;
 constexpr int kOutcomeShift = 5;  // no message waits to count as Outcome::kRetried, so three bits are enough
 constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102, kFailedField = 103, kGroupIdField = 104, kWithoutSessionField = 105;
 
@@ -111,6 +112,7 @@ void WriteWithoutSession(const std::vector<MemberWish>& wishes, std::string& byt
 
 void WriteBasis(const QueueProgress& progress, std::string& bytes) {
   wire::Writer out(bytes);
+  out.NumberIfSet(kHadConsumerField, progress.had_consumer ? 1 : 0);
   out.NumberIfSet(kGenerationField, static_cast<int64_t>(progress.generation));
   out.NumberIfSet(kGroupIdField, static_cast<int64_t>(progress.group_id));
   if (progress.start) out.Number(kStartField, *progress.start == absl::InfinitePast() ? 0 : Sum(absl::ToUnixMicros(*progress.start), 1));
@@ -134,6 +136,7 @@ void ReadFailed(std::string_view bits, std::vector<InFlight>& in_flight) {
 // Those besides the counts. False: they are damaged.
 bool ReadTaggedFields(std::string_view bytes, QueueProgress& progress) {
   for (wire::Reader in(bytes); in.Next();) {
+    if (in.Is(wire::WireType::kVarint) && in.field() == kHadConsumerField) progress.had_consumer = in.varint() != 0;
     if (in.Is(wire::WireType::kVarint) && in.field() == kGenerationField) progress.generation = in.varint();
     if (in.Is(wire::WireType::kVarint) && in.field() == kGroupIdField) progress.group_id = in.varint();
     if (in.Is(wire::WireType::kVarint) && in.field() == kStartField)
@@ -209,6 +212,7 @@ void PutIn(QueueProgress& whole, absl::Span<const QueueProgress> changes) {
     whole.counts = copy.counts;
     whole.generation = copy.generation;
     whole.group_id = copy.group_id;
+    whole.had_consumer = copy.had_consumer;
     whole.start = copy.start;
     whole.without_session = copy.without_session;
     if (!copy.members.empty()) whole.members = copy.members;  // earlier versions wrote them only in whole copies
@@ -331,6 +335,7 @@ std::string Encode(const QueueProgress& progress) {
 size_t MaxEncodedBytes(const QueueProgress& progress) {
   constexpr size_t kVarint = 10;
   size_t members = progress.counts ? (kFirstOutcomeField + kOutcomes) * (1 + kVarint) + 4 * (2 + kVarint) + progress.in_flight.size() / 8 + 1 : 0;
+  if (progress.had_consumer) members += 3;
   for (const MemberWish& member : progress.members) members += 1 + 2 * kVarint + member.expression.size();
   for (const MemberWish& wish : progress.without_session) members += 3 + 4 * kVarint + wish.expression.size();
   size_t lines = 2 * kVarint;

@@ -65,6 +65,7 @@ struct QueueProgress {
   std::vector<InFlight> in_flight;    // sorted by offset
   bool ordered = false;
   std::vector<int64_t> open;          // sorted. Ordered: first messages not done, of message groups that have nothing in flight there. Of changes: see below
+  bool had_consumer = false;          // stored only beside `counts`, in the first queue (broker/groups/consumer_activity.h)
   bool deleted = false;               // the group was deleted: forget the entry
   uint64_t sequence = 0;              // the shard raises it with every copy it writes: of two copies the higher one is newer
   std::string instance;               // broadcast only: the client id whose progress it is
