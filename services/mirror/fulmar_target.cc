@@ -162,6 +162,7 @@ absl::StatusOr<Target::GroupPlace> FulmarTarget::EndConsumed(const std::string& 
                                                              const Consumed& consumed) {
   nlohmann::json body = {{"done", consumed.done}, {"ranges", consumed.ranges}};
   if (consumed.cursor) body["cursor"] = *consumed.cursor;
+  if (consumed.forgets_consumer) body["forgetsConsumer"] = true;
   const Request request{.code = classic::kEndConsumedCopies,
                         .fields = {{"consumerGroup", group}},
                         .body = body.dump(),
@@ -175,6 +176,7 @@ absl::StatusOr<Target::GroupPlace> FulmarTarget::EndConsumed(const std::string& 
                     .done = NumberIn(place, "done"),
                     .acknowledged = NumberIn(place, "acknowledged"),
                     .has_members = FlagIn(place, "hasMembers"),
+                    .had_consumer = FlagIn(place, "hadConsumer"),
                     .was_moved = FlagIn(place, "wasMoved")};
 }
 

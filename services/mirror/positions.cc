@@ -73,13 +73,18 @@ absl::Status PositionCopy::Look(const std::vector<TargetQueue>& queues, Group& g
       FULMAR_LOG(kInfo, "mirror_group_has_moved", {{"group", group.name}, {"file", file}});
     }
   }
-  for (const Part& part : group.parts) group.note.acknowledged[part.queue.name()] = part.place.acknowledged;
+  for (const Part& part : group.parts) {
+    group.note.acknowledged[part.queue.name()] = part.place.acknowledged;
+    // The file says it from now on, so that the operator can hand the group back by deleting that.
+    if (part.place.had_consumer)
+      FULMAR_RETURN_IF_ERROR(target_.EndConsumed(group.name, part.queue, {.forgets_consumer = true}).status());
+  }
   return absl::OkStatus();
 }
 
 absl::StatusOr<bool> PositionCopy::IsUsedInFulmar(const Group& group) {
   for (const Part& part : group.parts) {
-    if (part.place.has_members) return true;
+    if (part.place.has_members || part.place.had_consumer) return true;
     if (const auto known = group.note.acknowledged.find(part.queue.name()); known != group.note.acknowledged.end()) {
       if (part.place.acknowledged > known->second) return true;
     } else if (part.place.acknowledged > 0) {

@@ -81,7 +81,8 @@ class Target {
     int64_t done = 0;                    // offsets, also those below the cursor
     int64_t acknowledged = 0;            // by consumers or by the mirror; no reset lowers it
     bool has_members = false;
-    bool was_moved = false;  // by the call that this answers
+    bool had_consumer = false;  // since a call last had `forgets_consumer`
+    bool was_moved = false;     // by the call that this answers
   };
   struct Consumed {
     int64_t done = 0;                    // Nothing changes if the group is elsewhere by now, or has members.
@@ -89,6 +90,7 @@ class Target {
     // Beyond messages that the group still needs, with at most classic::kMaxBatchEntries offsets. Fulmar may leave some
     // of them open.
     std::vector<std::pair<int64_t, int64_t>> ranges = {};
+    bool forgets_consumer = false;
   };
   // Ends these messages for the group. Without any, it only asks.
   virtual absl::StatusOr<GroupPlace> EndConsumed(const std::string& group, const TargetQueue& queue,

@@ -108,6 +108,32 @@ def _(context):
             same(lag(server, "g"), 0, "its lag after it was handed back to the mirror")
 
 
+@case("mirror: a skip in RocketMQ is not copied to a group whose consumer came while the mirror was away", gate=True)
+def _(context):
+    server = context.server()
+    with StandIn() as source:
+        source.topic("t")
+        source.send("t", "a")
+        source.positions["t@g"] = {0: 1}
+        with mirroring(context, source, server):
+            succeeds(context)
+        member = Member(server, "g", ["t"])
+        same(member.poll(), [], "it has nothing to do")
+        member.leave()
+        server.stop()
+        server.start()
+        source.send("t", "bc")
+        source.positions["t@g"] = {0: 3}
+
+        with mirroring(context, source, server):
+            said = fails(context, "--accept-repeats 2", "--group", "g")
+            same(lag(server, "g"), 2, "its lag")
+
+            (context.dir / re.search(r"delete (\S+)", said)[1]).unlink()
+            succeeds(context, "--group", "g")
+            same(lag(server, "g"), 0, "its lag after it was handed back to the mirror")
+
+
 class Services:
     """Groups that read the same two topics, and move one at a time. Only `keyed` has message groups."""
 

@@ -68,6 +68,7 @@ struct GroupPlace {
   int64_t done = 0;               // offsets, also those below the cursor. New messages do not change it
   int64_t acknowledged = 0;       // as in the group's balance, so no reset lowers it
   bool has_members = false;       // in any topic
+  bool had_consumer = false;      // in this topic, since a command last had `forgets_consumer`
   bool was_moved = false;         // The command that this answers was carried out.
 };
 // Ends messages that the group has consumed in another cluster. Without a cursor and ranges, it only asks.
@@ -78,6 +79,7 @@ struct ConsumedElsewhere {
   int64_t done = 0;                                      // as the caller has last seen it in the GroupPlace
   std::optional<int64_t> cursor = {};                    // everything below it
   std::vector<std::pair<int64_t, int64_t>> ranges = {};  // beyond messages that the group still needs; ascending
+  bool forgets_consumer = false;                         // The caller has taken note of GroupPlace::had_consumer.
 
   // It bounds the size of the group's progress, and a step of the shard. The caller keeps the ranges short.
   static constexpr int64_t kMostLeftOpen = 10'000;

@@ -206,6 +206,7 @@ absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, 
     return NoOffset(group.definition.name, name);
   }
   KeepPlace(*queue);
+  consumers_.SetHadConsumer(queue->subscription, true);
   if (loan.fence) loan.fence->Inform(client.client_id, queue->progress.cursor(), ResetFence::Client::kTakesTheOffset);
   return loan.fetched_to = queue->progress.cursor();
 }
@@ -264,6 +265,7 @@ GroupPlace MemberQueues::PlaceOf(const Group& group, const Queue& queue) {
                    .end = queue.counters.next,
                    .has_members = members_.Has(name) || std::ranges::any_of(clients_.NumbersOf(name), is_member)};
   const SubscribedQueue* const own = Find(group, queue, {});
+  place.had_consumer = own != nullptr && own->subscription.activity.had_consumer();
   if (own == nullptr || !own->writes.is_worth_keeping()) return place;
   place.cursor = own->progress.cursor();
   place.done = place.end - own->progress.Lag(place.end);
@@ -274,6 +276,8 @@ GroupPlace MemberQueues::PlaceOf(const Group& group, const Queue& queue) {
 absl::StatusOr<GroupPlace> MemberQueues::EndConsumedElsewhere(Group& group, const ConsumedElsewhere& command) {
   FULMAR_ASSIGN_OR_RETURN(const Queue* const stored, FindQueue(context_, command.queue.topic, command.queue.queue));
   FULMAR_RETURN_IF_ERROR(CheckReadsByOffset(context_.state, group.definition.name, *stored));
+  if (SubscribedQueue* const own = command.forgets_consumer ? Find(group, *stored, {}) : nullptr)
+    consumers_.SetHadConsumer(own->subscription, false);
   const GroupPlace before = PlaceOf(group, *stored);
   if (before.has_members || before.done != command.done || (!command.cursor && command.ranges.empty())) return before;
   if (!command.ranges.empty() && command.ranges.back().second > before.end) {
@@ -335,6 +339,7 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   FULMAR_RETURN_IF_ERROR(Lend(*own, loan, pull.client,
                               absl::ToInt64Milliseconds(pull.wait) + times::kLoanMs));  // the answer sets the time anew
   BeginAt(*own, &loan, pull.client, pull.offset);
+  consumers_.SetHadConsumer(own->subscription, true);
   const int64_t cursor = own->progress.cursor();
   // Go also pulls without a place when it has forgotten its saved offsets. Its name may have changed since its last
   // pull.

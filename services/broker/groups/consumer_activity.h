@@ -10,9 +10,13 @@
 namespace fulmar::broker {
 
 // What the consumers of a group have lately done in one topic, as this leader has seen it. The rule that sees something
-// notes it, and nothing here is stored. Times are milliseconds of the steady clock.
+// notes it, and only had_consumer() is stored. Times are milliseconds of the steady clock.
 class ConsumerActivity {
  public:
+  // Whether a consumer has asked for messages since the mirror last took note of one. An operator's look is none.
+  bool had_consumer() const { return had_consumer_; }
+  void SetHadConsumer(bool had) { had_consumer_ = had; }
+
   void NoteReceive(int64_t now_ms) { received_ms_ = now_ms; }
   bool HasReceivedAfter(int64_t time_ms) const { return received_ms_ > time_ms; }
   bool HasEverReceived() const { return HasReceivedAfter(INT64_MIN); }
@@ -37,6 +41,7 @@ class ConsumerActivity {
   void ForgetClient(uint64_t client) { asked_at_.erase(client); }
 
  private:
+  bool had_consumer_ = false;
   int64_t received_ms_ = INT64_MIN, settled_ms_ = INT64_MIN;
   bool is_used_ = false, has_guest_ = false;
   absl::btree_map<uint64_t, uint64_t> asked_at_;  // Serials::mark(), by the client's number

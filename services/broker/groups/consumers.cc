@@ -120,6 +120,12 @@ BroadcastInstances::Instance* Consumers::RestoreInstance(const index::QueueProgr
   return instances_.Restore(progress.group, progress.instance, now_ms - absl::ToInt64Milliseconds(std::max(ago, absl::ZeroDuration())), now_ms);
 }
 
+void Consumers::SetHadConsumer(Subscription& place, bool had) {
+  if (place.activity.had_consumer() == had || place.queues().empty()) return;
+  place.activity.SetHadConsumer(had);
+  on_changed_(place.queues().first(), ProgressWrite::kSoon);
+}
+
 absl::StatusOr<Subscription*> Consumers::Enter(Group& group, Topic& topic, const ClientRef& client, Subscribes when) {
   const uint64_t instance_id = group.definition.mode == index::ConsumeMode::kBroadcast ? BroadcastInstances::IdOf(client.client_id) : 0;
   if (by_id_.size() >= context_.options.max_subscriptions && Find(group.definition.name, topic.definition.topic_id, instance_id) == nullptr) {
@@ -138,6 +144,7 @@ absl::StatusOr<Subscription*> Consumers::Enter(Group& group, Topic& topic, const
       subscription.activity.NoteReceive(context_.NowMs());
       KeepStart(subscription);
       subscription.queues().first().writes.Keep();  // a group that has only waited so far counts after a restart, too
+      if (client.guest == ClientRef::Guest::kNo) SetHadConsumer(subscription, true);
     }
     return &subscription;
   }
@@ -389,6 +396,7 @@ void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& prog
   const int64_t now_ms = context_.NowMs();
   queue.progress.Restore(progress, TimesOfRestore(context_, now_ms));
   queue.progress.ContinueCounts(progress.counts, GapsIn(*queue.subscription.topic));
+  if (progress.had_consumer) queue.subscription.activity.SetHadConsumer(true);
   queue.dismissals = Dismissals(progress);
   queue.dismissals.CutAt(queue.queue.counters.next);
   queue.dismissals.ApplyTo(queue.progress);

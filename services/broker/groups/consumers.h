@@ -70,6 +70,8 @@ class Consumers {
   // kElsewhere: it has read the topic on another shard.
   enum class Subscribes { kNow, kBefore, kElsewhere };
   absl::StatusOr<Subscription*> Enter(Group& group, Topic& topic, const ClientRef& client, Subscribes when = Subscribes::kNow);
+  // Changes ConsumerActivity::had_consumer(), and has that written.
+  void SetHadConsumer(Subscription& place, bool had);
   // A classic member has just made this place. It may choose the start if ClientMayChooseStart() says so.
   void OfferStart(Subscription& place);
   // Both end such a choice, and do nothing without one: all queues begin at `start`, or where the group's definition says.

@@ -152,6 +152,23 @@ TEST_F(GroupCallsTest, NothingEndsForAGroupThatHasMembersOrHasGoneOn) {
   EXPECT_EQ(place.done, 1);
 }
 
+TEST_F(GroupCallsTest, TheShardRemembersAConsumerThatHasGoneUntilTheMirrorHasNotedIt) {
+  SendTo(0, {"0"});
+  EXPECT_FALSE(EndConsumed(/*done=*/0, /*cursor=*/1).value().had_consumer);
+  const auto after_restart = [this] {
+    world_.Stop();
+    world_.Start();
+    return EndConsumed(/*done=*/1, std::nullopt).value();
+  };
+
+  ASSERT_FALSE(world_.Receive("t", "g").ok());
+  EXPECT_TRUE(after_restart().had_consumer);
+
+  const ConsumedElsewhere noted{.client = {}, .group = "g", .queue = {"t", 0}, .forgets_consumer = true};
+  ASSERT_TRUE(world_.Ask<GroupPlace>([&](auto done) { world_.shard->EndConsumedElsewhere(noted, done); }).ok());
+  EXPECT_FALSE(after_restart().had_consumer);
+}
+
 // ---- members
 
 TEST_F(GroupCallsTest, MembersHearOfEachOther) {

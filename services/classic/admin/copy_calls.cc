@@ -65,6 +65,7 @@ absl::StatusOr<broker::ConsumedElsewhere> ConsumedOf(const Call& call) {
   }
   if (body.contains("done")) command.done = body["done"].get<int64_t>();
   if (body.contains("cursor")) command.cursor = body["cursor"].get<int64_t>();
+  command.forgets_consumer = body.contains("forgetsConsumer") && body["forgetsConsumer"] == true;
   if (body.contains("ranges")) FULMAR_RETURN_IF_ERROR(TakeRanges(body["ranges"], command));
   return command;
 }
@@ -74,6 +75,7 @@ Answer PlaceAnswer(const broker::GroupPlace& place) {
                            {"done", place.done},
                            {"acknowledged", place.acknowledged},
                            {"hasMembers", place.has_members},
+                           {"hadConsumer", place.had_consumer},
                            {"wasMoved", place.was_moved}};
   if (place.cursor) answer["cursor"] = *place.cursor;
   return JsonAnswer(answer);
