@@ -89,18 +89,20 @@ std::optional<std::string> WithoutRetrySettings(const std::string& settings) {
   return config.dump();
 }
 
-// Only classic push consumers have a position in the topic %RETRY%GROUP.
+// Only classic push consumers subscribe to the topic %RETRY%GROUP. They may save their first position minutes later.
 void SettleRetries(const std::map<std::string, BrokerContents>& brokers, const std::string& name, SourceGroup& group) {
   const std::optional<std::string> without = WithoutRetrySettings(group.settings);
   if (!without) return;
-  const auto is_of_retries = [&](const auto& position) {
-    return position.first.topic == absl::StrCat(kRetryPrefix, name);
-  };
+  const std::string retries = absl::StrCat(kRetryPrefix, name);
+  const auto is_of_retries = [&](const auto& position) { return position.first.topic == retries; };
   for (const auto& [broker, contents] : brokers) {
     const auto positions = contents.positions.find(name);
-    if (positions == contents.positions.end()) continue;
-    group.retries = SourceGroup::Retries::kKept;
-    if (!absl::c_any_of(positions->second, is_of_retries)) continue;
+    const auto topics = contents.subscribed.find(name);
+    const bool has_consumed = positions != contents.positions.end(), is_connected = topics != contents.subscribed.end();
+    if (has_consumed || is_connected) group.retries = SourceGroup::Retries::kKept;
+    const bool is_classic = (has_consumed && absl::c_any_of(positions->second, is_of_retries)) ||
+                            (is_connected && topics->second.contains(retries));
+    if (!is_classic) continue;
     group.retries = SourceGroup::Retries::kLeftOut;
     group.settings = *without;
     for (const std::string& settings : std::exchange(group.settings_of_brokers, {}))
@@ -139,6 +141,8 @@ std::string TargetOfGroupTopic(const std::string& topic, const BrokerContents& b
 }
 
 }  // namespace
+
+bool HasOwnRetries(const SourceGroup& group) { return WithoutRetrySettings(group.settings).has_value(); }
 
 absl::Status CheckHasChosen(const Plan& plan, const std::vector<std::string>& chosen) {
   for (const std::string& topic : chosen) {

@@ -35,18 +35,22 @@ struct SourceGroup {
   bool gets_all_channels = false;
   // RocketMQ applies a group's number of retries and their delays only to gRPC consumers, and Fulmar to all.
   enum class Retries {
-    kNoMatter,  // They are the defaults, or the group has not consumed.
+    kNoMatter,  // They are the defaults, or the group has neither consumers nor positions.
     kKept,      // Nothing shows that it has classic consumers.
     kLeftOut,   // It has classic push consumers.
   };
   Retries retries = Retries::kNoMatter;
 };
+// Whether its number of retries or their delays differ from the defaults.
+bool HasOwnRetries(const SourceGroup& group);
 
 // What one broker of RocketMQ has.
 struct BrokerContents {
   std::map<std::string, SourceTopic> topics;
   std::map<std::string, SourceGroup> groups;
   std::map<std::string, Positions> positions;  // by group
+  // What the connected consumers of the groups with their own retry settings subscribe to. Parse() leaves it empty.
+  std::map<std::string, std::set<std::string>> subscribed = {};
 
   struct Answers {
     std::string_view topics, groups, positions;

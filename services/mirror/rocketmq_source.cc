@@ -32,6 +32,12 @@ ConnectedGroup GroupOfConsumers(const nlohmann::json& answer) {
   return group;
 }
 
+Request AskForConsumers(const std::string& group) {
+  return {.code = classic::kGetConsumerConnectionList,
+          .fields = {{"consumerGroup", group}},
+          .expected = {classic::kConsumerNotOnline}};
+}
+
 }  // namespace
 
 absl::StatusOr<classic::Frame> RocketMqSource::Call(const std::string& broker, const Request& request) {
@@ -61,6 +67,11 @@ absl::StatusOr<BrokerContents> RocketMqSource::ContentsOf(const std::string& bro
   absl::StatusOr<BrokerContents> contents =
       BrokerContents::Parse(broker, {topics.body.view(), groups.body.view(), positions.body.view()});
   if (!contents.ok()) return Annotate(contents.status(), absl::StrCat("RocketMQ's broker '", broker, "'"));
+  for (const auto& [name, group] : contents->groups) {
+    if (IsSystemGroup(name) || !HasOwnRetries(group)) continue;
+    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json consumers, Ask(broker, AskForConsumers(name)));
+    if (!consumers.empty()) contents->subscribed[name] = GroupOfConsumers(consumers).topics;
+  }
   return contents;
 }
 
@@ -87,9 +98,7 @@ absl::StatusOr<BrokerFacts> RocketMqSource::FactsOf(const std::string& broker, c
   }
   for (const auto& [group, settings] : contents.groups) {
     if (IsSystemGroup(group)) continue;
-    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json consumers, Ask(broker, {.code = classic::kGetConsumerConnectionList,
-                                                                         .fields = {{"consumerGroup", group}},
-                                                                         .expected = {classic::kConsumerNotOnline}}));
+    FULMAR_ASSIGN_OR_RETURN(const nlohmann::json consumers, Ask(broker, AskForConsumers(group)));
     if (!consumers.empty()) facts.consumers[group] = GroupOfConsumers(consumers);
   }
   FULMAR_ASSIGN_OR_RETURN(const nlohmann::json modes, ask_since(kVersionWithPop, kAskRequestModes));

@@ -178,12 +178,18 @@ def _(context):
 def _(context):
     policy = {"type": "CUSTOMIZED", "customizedRetryPolicy": {"next": [1000] * 18}}
     settings = {"classic": {"retryMaxTimes": 2}, "quick": {"groupRetryPolicy": policy}, "grpc": {"retryMaxTimes": 2}}
+    settings["new"] = {"retryMaxTimes": 2}
     with StandIn() as source:
         source.topic("t")
         source.groups |= {name: {"groupName": name} | its for name, its in settings.items()}
         source.groups["g"]["retryMaxTimes"] = 16
         source.positions = {f"t@{name}": {0: 0} for name in source.groups}
         source.positions |= {f"%RETRY%{name}@{name}": {0: 0} for name in ("classic", "quick", "g")}
+        del source.positions["t@new"]  # Its consumer is connected, and has saved no offset yet.
+        source.consumers["new"] = {
+            "connectionSet": [{"language": "JAVA", "version": 413}],
+            "subscriptionTable": {topic: {"topic": topic} for topic in ("t", "%RETRY%new")},
+        }
 
         said = checked(context, source, "--write", "out")
         applied, mirrored = context.server(), context.server()
@@ -195,7 +201,8 @@ def _(context):
     for server in (applied, mirrored):
         groups = {name: server.json("group", "describe", name) for name in source.groups}
         same(
-            {name: one["maxAttempts"] for name, one in groups.items()}, {"g": 17, "classic": 17, "quick": 17, "grpc": 3}
+            {name: one["maxAttempts"] for name, one in groups.items()},
+            {"g": 17, "classic": 17, "quick": 17, "new": 17, "grpc": 3},
         )
         same(groups["quick"]["retryDelaysSeconds"], groups["g"]["retryDelaysSeconds"], "the delays")
 
