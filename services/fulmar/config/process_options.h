@@ -59,7 +59,9 @@ struct AreDelayLevels : common::option_checks::Any {
   OPTION(std::vector<std::string>, peers, {}, AreReplicas(), kRestart,                                                            \
          "All standalone servers of a cluster, including this one: 1@HOST:PORT,2@HOST:PORT,3@HOST:PORT. It takes the place of "   \
          "the lists of replicas, registries and offset endpoints. Empty: a standalone server is alone. Other roles ignore it.")   \
-  OPTION(std::string, data, "fulmar-data", NotEmpty(), kRestart, "Folder for all data. It is created if it is missing.")          \
+  OPTION(std::string, data, "auto", NotEmpty(), kRestart,                                                                         \
+         "Folder for all data. It is created if it is missing. `auto` is ./fulmar-data if that exists, and otherwise "            \
+         "$XDG_DATA_HOME/fulmar or ~/.local/share/fulmar.")                                                                       \
   OPTION(std::string, tls_mode, "auto", OneOf("auto", "both", "only", "mutual", "off"), kRestart,                                 \
          "both: the port accepts plaintext and TLS. only: it refuses plaintext. mutual: like only, and every client must show a " \
          "certificate issued by server.tls.authority. off: only plaintext. auto: both if there is a certificate or the server "   \
