@@ -41,6 +41,18 @@ def _(context):
     same(context.fulmar("config", "--check", "--config", file), context.fulmar("config", "--check"), "the values in force")
 
 
+@case("the default data folder is the same in every working folder, unless that has a fulmar-data", gate=True)
+def _(context):
+    def folder(*flags, **variables):
+        return re.search(r"(?m)^  data: (.*)$", context.fulmar("config", "--check", *flags, environment=variables))[1]
+
+    same(folder(XDG_DATA_HOME="/shared"), "/shared/fulmar")
+    same(folder(XDG_DATA_HOME="", HOME="/home/ann"), "/home/ann/.local/share/fulmar")
+    same(folder("--data", "fulmar-data"), "fulmar-data", "a folder that was named")
+    (context.dir / "fulmar-data").mkdir()
+    same(folder(XDG_DATA_HOME="/shared"), "fulmar-data", "the folder of an earlier version")
+
+
 @case("unknown keys and bad values are all named at once, each with the nearest known key", gate=True)
 def _(context):
     file = context.write("bad.yaml", "broker:\n  log:\n    segment_byte: 8MiB\n  progress:\n    flush_interval: soon\nsevrer:\n  listen: x\n")

@@ -205,7 +205,7 @@ class Context:
     def run_program(self, name, *arguments, environment=None, seconds=30):
         environment = {**(NO_SECOND_PORT if "standalone" in arguments else {}), **(environment or {})}
         return subprocess.run([str(self.bin / name), *map(str, arguments)], capture_output=True, text=True, timeout=seconds, check=False,
-                              env={**os.environ, **environment}, cwd=self.dir, stdin=subprocess.DEVNULL)
+                              env={**os.environ, "XDG_DATA_HOME": str(self.dir), **environment}, cwd=self.dir, stdin=subprocess.DEVNULL)
 
     def fulmar(self, *arguments, status=0, **options):
         """Runs `fulmar` to its end; standard output, or standard error when a failure is wanted."""

@@ -1,11 +1,36 @@
 #include "services/fulmar/config/config.h"
 
+#include <pwd.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <filesystem>
+#include <system_error>
+
 #include "services/common/base/status.h"
 #include "services/common/files/files.h"
 #include "services/common/files/posix_files.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar {
+namespace {
+
+// A server that is started in another working folder must find its data again. If the user has no home folder, the
+// result is one that they cannot create, and the error of the first write names it.
+std::string DefaultDataFolder() {
+  constexpr char kInWorkingFolder[] = "fulmar-data";
+  std::error_code ignored;
+  // A link whose volume is not mounted counts too.
+  if (std::filesystem::exists(std::filesystem::symlink_status(kInWorkingFolder, ignored))) return kInWorkingFolder;
+  const auto is_absolute = [](const char* path) { return path != nullptr && path[0] == '/'; };
+  if (const char* const data = std::getenv("XDG_DATA_HOME"); is_absolute(data))
+    return std::filesystem::path(data) / "fulmar";
+  const char* home = std::getenv("HOME");
+  if (const passwd* const user = is_absolute(home) ? nullptr : getpwuid(geteuid())) home = user->pw_dir;
+  return std::filesystem::path(is_absolute(home) ? home : "/") / ".local/share/fulmar";
+}
+
+}  // namespace
 
 absl::Status Config::Load() {
   common::OptionSources sources;
@@ -18,7 +43,9 @@ absl::Status Config::Load() {
   }
   if (environment_ == Environment::kRead) sources.environment = common::SystemEnvironment();
   sources.flags = flags_;
-  return set_.Load(sources);
+  FULMAR_RETURN_IF_ERROR(set_.Load(sources));
+  if (environment_ == Environment::kRead && options_.server.data == "auto") options_.server.data = DefaultDataFolder();
+  return absl::OkStatus();
 }
 
 absl::Status Config::Reload() {
