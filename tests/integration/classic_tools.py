@@ -115,7 +115,7 @@ def _(context):
 def _(context):
     server = context.server()
     tool = Tool(server)
-    for is_ordered, order in ((False, "topic"), (True, "fifo"), (False, "concurrent")):
+    for is_ordered, order in ((False, "topic"), (True, "fifo"), (False, "topic")):
         tool.text(UPDATE_GROUP, {"groupName": "g", "consumeMessageOrderly": is_ordered})
         check(order in (said := server.json("group", "describe", "g")["order"]), said)
 

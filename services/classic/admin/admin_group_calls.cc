@@ -62,10 +62,10 @@ absl::StatusOr<GroupDefinition> WantedGroup(const json& config, GroupDefinition 
   }
   if (std::vector<absl::Duration> delays = RetryDelaysOf(config); !delays.empty())
     group.retry.delays = std::move(delays);
-  // Tools say "false" by default, so a group that leaves the order to its topics stays as it is.
+  // Tools say "false" by default, so it never turns off the order of message groups. It leaves that to the topics.
   const bool was_ordered = group.order == index::DeliveryOrder::kFifo;
   if (Flag(config, "consumeMessageOrderly", was_ordered) != was_ordered)
-    group.order = was_ordered ? index::DeliveryOrder::kConcurrent : index::DeliveryOrder::kFifo;
+    group.order = was_ordered ? index::DeliveryOrder::kByTopic : index::DeliveryOrder::kFifo;
   group.suspended = !Flag(config, "consumeEnable", true);
   group.channels = WantedChannels(config, group.channels);
   return group;
