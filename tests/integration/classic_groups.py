@@ -140,7 +140,6 @@ def _(context):
     server = context.server(QUICK_RETENTION)
     server.ctl("group", "create", "told", "--from", "earliest")
     server.ctl("group", "update", "told", "--max-attempts", 5)
-    server.ctl("group", "create", "untold")
     restart(server)
     topic_with(server, 8, "--retention-messages", 5)
     topic_with(server, 3, name="young")
@@ -148,6 +147,7 @@ def _(context):
     fill(server, 3, "state", properties="KEYS\1k\2")
     await_oldest(server, 3)
     await_oldest(server, 2, "state")
+    server.ctl("group", "create", "untold")
     for group, topic, start in (("told", "t", 3), ("untold", "t", 8), ("new", "young", 0), ("new", "state", 2)):
         consumer = Consumer(server, group, [topic])
         same(consumer.take(topic), start, f"{group} in {topic} before a heartbeat, as with assign()")
@@ -157,6 +157,22 @@ def _(context):
     same(consumer.pull("t", 8, save=-1).code, classic.NOTHING_NEW, "the first pull")
     fill(server, 2)
     same(Consumer(server, "untold", ["t"], "c2").heartbeat().take("t"), 8, "the next member, though nothing was saved")
+
+
+@case("classic groups: a client's default skips nothing that was sent since the group was created", gate=True)
+def _(context):
+    server = context.server(QUICK_RETENTION)
+    topic_with(server, 8, "--retention-messages", 5)
+    await_oldest(server, 3)
+    for group in ("push", "lite", "assigned"):
+        server.ctl("group", "create", group)
+    fill(server, 2)
+
+    same(Consumer(server, "push", ["t"]).heartbeat().take("t"), 8, "a push consumer")
+    for consumer in (Consumer(server, "lite", ["t"], lite=True).heartbeat(), Consumer(server, "assigned", lite=True)):
+        pulled = consumer.pull("t", consumer.take("t"))
+        same((pulled.code, pulled.next), (classic.MOVED, 8), "a pull at the end of the queue")
+        same(len(consumer.pull("t", 8).messages), 2, "the next pull")
 
 
 @case("classic groups: a consumer without a heartbeat learns where a topic begins that has had no message")

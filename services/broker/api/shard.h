@@ -116,8 +116,8 @@ struct ReceiveCommand {
   bool makes_handles = false;  // the caller does that, with ReceiptHandleOf(), and saves a string for each message
   // The client fetches ahead, and silently drops what has timed out (POP). So only the attempts count that it reports as failed.
   bool reports_failures = false;
-  // A group that is new to the topic begins with the last message of each queue in which a classic client may choose its start (POP).
-  bool starts_at_end = false;
+  // From when a POP consumer wants the messages if its group is new to the topic. The infinite future is the client's default: only new ones.
+  std::optional<absl::Time> starts_at = {};
   bool renews_channels = false;  // in a lite topic, it counts as `auto_renew`
 };
 struct Delivered {

@@ -113,7 +113,7 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
     return Refuse(std::move(receive->done), errors::ConsumerGroupNotFound(absl::StrCat("group '", group_name, "' was deleted")));
   }
   if (absl::Status possible = CheckReceiveOfChannels(*group, topic, receive->command); !possible.ok()) return Refuse(std::move(receive->done), std::move(possible));
-  if (receive->command.starts_at_end) StartAtEnd(*group, topic, receive->command.client);
+  if (receive->command.starts_at) StartAt(*receive->command.starts_at, *group, topic, receive->command.client);
   const absl::StatusOr<Subscription*> entered = Enter(*group, topic, receive->command.client, Consumers::Subscribes::kBefore);
   if (!entered.ok()) return Refuse(std::move(receive->done), entered.status());
   Subscription& subscription = **entered;
@@ -160,13 +160,14 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
 }
 
 // A member that pops has the same choice as one that reads by offset (MemberQueues).
-void Delivery::StartAtEnd(Group& group, Topic& topic, const ClientRef& client) {
+void Delivery::StartAt(absl::Time start, Group& group, Topic& topic, const ClientRef& client) {
   if (group.definition.mode == index::ConsumeMode::kBroadcast) return;
   const bool is_new = consumers_.Find(group.definition.name, topic.definition.topic_id) == nullptr;
   Subscription* const place = Enter(group, topic, client).value_or(nullptr);
   if (place == nullptr) return;
-  if (is_new) consumers_.OfferStart(*place);
-  consumers_.ChooseStart(*place, context_.env.clock.Now());
+  const AskedStart asked = start == absl::InfiniteFuture() ? AskedStart::kMayBeDefault : AskedStart::kTime;
+  if (is_new) consumers_.OfferStart(*place, asked);
+  consumers_.ChooseStart(*place, BoundedStart(*place->group, asked, std::min(start, context_.env.clock.Now())));
 }
 
 absl::StatusOr<Subscription*> Delivery::Enter(Group& group, Topic& topic, const ClientRef& client, Consumers::Subscribes when) {

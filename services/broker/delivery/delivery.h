@@ -75,7 +75,7 @@ class Delivery {
 
  private:
   void Start(std::unique_ptr<WaitingReceive> receive, const std::string& group, Topic& topic);
-  void StartAtEnd(Group& group, Topic& topic, const ClientRef& client);
+  void StartAt(absl::Time start, Group& group, Topic& topic, const ClientRef& client);
   enum class Pass { kTook, kNothing, kOutOfBudget };
   void Serve(Subscription& subscription);
   // `room`: how many new messages it may take (HoldBacks::Verdict).

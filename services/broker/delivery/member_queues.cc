@@ -122,7 +122,7 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, con
   if (EachGetsAll(group) && members_.Find(group.definition.name, client.client_id) == nullptr)
     return NotAnnounced(group.definition.name);
   FULMAR_ASSIGN_OR_RETURN(Subscription* const subscription, delivery_.Enter(group, topic, client));
-  consumers_.OfferStart(*subscription);
+  consumers_.OfferStart(*subscription, AskedBy(group.definition.name, client));
   return &consumers_.QueueOf(*subscription, name.queue);
 }
 
@@ -152,23 +152,43 @@ void MemberQueues::ChooseAsAnnounced(Subscription& place, const ClientRef& clien
   if (member->begins == GroupMember::Begins::kAtOldest) consumers_.KeepStart(place);
   if (member->begins != GroupMember::Begins::kAtNewest) return;
   const absl::Time announced = members_.SubscribesSince(place.group_name(), place.topic_name());
-  consumers_.ChooseStart(place, std::min(announced, place.start_choice.opened()));
+  const absl::Time start = std::min(announced, place.start_choice.opened());
+  consumers_.ChooseStart(place, BoundedStart(*place.group, AskedStart::kMayBeDefault, start));
+}
+
+AskedStart MemberQueues::AskedBy(const std::string& group, const ClientRef& client) const {
+  const GroupMember* const member = members_.Find(group, client.client_id);
+  const bool names_time = member != nullptr && member->begins == GroupMember::Begins::kAtTime;
+  return names_time ? AskedStart::kTime : AskedStart::kMayBeDefault;
+}
+
+bool MemberQueues::SkipsByDefault(const PullCommand& pull, const Group& group, const Queue& queue) {
+  const auto given = given_without_place_.find({group.number, queue.id});
+  if (given == given_without_place_.end()) return false;
+  const std::optional<int64_t> end = std::exchange(given->second.chooses, std::nullopt);
+  if (!end || pull.offset < *end) return false;
+  const absl::Time start = BoundedStart(group, AskedBy(pull.group, pull.client), context_.env.clock.Now());
+  return StartOf(context_, start, queue) < *end;
 }
 
 void MemberQueues::BeginAt(SubscribedQueue& queue, Loan* loan, const ClientRef& client, int64_t offset) {
   Subscription& place = queue.subscription;
-  const bool was_asked = loan != nullptr && std::exchange(loan->chooses, false);
+  const std::optional<int64_t> end = loan == nullptr ? std::nullopt : std::exchange(loan->chooses, std::nullopt);
+  if (!end && !place.start_choice.is_open()) return KeepPlace(queue);
+  const AskedStart asked = AskedBy(place.group_name(), client);
   if (place.start_choice.is_open()) {
     // A tool that saves an offset says nothing about the other queues.
-    const GroupMember* const member = members_.Find(place.group_name(), client.client_id);
-    const bool is_consumer = loan != nullptr || member != nullptr || client.remembers_offset;
-    const bool names_time = member != nullptr && member->begins == GroupMember::Begins::kAtTime;
-    const auto asked = names_time ? std::nullopt : std::optional(place.start_choice.opened());
-    consumers_.ChooseStart(
-        place, is_consumer ? StartBehindOffset(context_, queue.queue, offset, asked) : absl::InfinitePast());
+    const bool is_consumer =
+        loan != nullptr || members_.Find(place.group_name(), client.client_id) != nullptr || client.remembers_offset;
+    const auto opened = asked == AskedStart::kTime ? std::nullopt : std::optional(place.start_choice.opened());
+    const absl::Time start =
+        is_consumer ? StartBehindOffset(context_, queue.queue, offset, opened) : absl::InfinitePast();
+    consumers_.ChooseStart(place, BoundedStart(*place.group, asked, start));
   }
-  // The member has looked up its start in each queue, and may have found a later message than the stored time does.
-  if (const int64_t own = std::min(offset, queue.queue.counters.next); was_asked && own > queue.progress.cursor()) {
+  if (const int64_t own = std::min(offset, queue.queue.counters.next); end && own > queue.progress.cursor()) {
+    // The end of the queue is the client's default, so it must go back. It has no older offset that it could save.
+    if (asked == AskedStart::kMayBeDefault && offset >= *end) return Moved(queue, ResetFence::Old());
+    // The member has looked up its start in each queue, and may have found a later message than the stored time does.
     queue.progress.MoveTo(own, index::Outcome::kSkipped);
     changes_.Changed(queue);
   }
@@ -186,12 +206,18 @@ absl::StatusOr<int64_t> MemberQueues::Peek(const std::string& group, const Queue
   const Group by_default{};
   const Group& its_group = known != nullptr ? *known : by_default;
   if (const SubscribedQueue* const own = Find(its_group, *queue, client); own != nullptr) {
-    if (own->subscription.start_choice.is_open()) return NoOffset(group, name);
-    return own->progress.cursor();
+    if (!own->subscription.start_choice.is_open()) return own->progress.cursor();
+  } else if (EachGetsAll(its_group)) {
+    return NotAnnounced(group);
+  } else if (!ClientMayChooseStart(context_, its_group, *context_.state.FindTopic(name.topic))) {
+    return StartOf(context_, its_group, *queue);
   }
-  if (EachGetsAll(its_group)) return NotAnnounced(group);
-  if (ClientMayChooseStart(context_, its_group, *context_.state.FindTopic(name.topic))) return NoOffset(group, name);
-  return StartOf(context_, its_group, *queue);
+  if (known != nullptr && group != kToolsGroup) {
+    Given& given = given_without_place_[{known->number, queue->id}];
+    given.until_ms = In(times::kMemberSilenceMs);
+    given.chooses = queue->counters.next;
+  }
+  return NoOffset(group, name);
 }
 
 absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, const ClientRef& client) {
@@ -200,8 +226,9 @@ absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, 
   loan.reader.clear();
   loan.given_to = std::max(loan.given_to, queue->progress.cursor());
   FULMAR_RETURN_IF_ERROR(Lend(*queue, loan, client, times::kLoanMs));
-  loan.chooses = queue->subscription.start_choice.is_open();
-  if (loan.chooses) {
+  loan.chooses.reset();
+  if (queue->subscription.start_choice.is_open()) {
+    loan.chooses = queue->queue.counters.next;
     loan.given_to = INT64_MAX;
     return NoOffset(group.definition.name, name);
   }
@@ -241,7 +268,10 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
     if ((std::exchange(loan.saved, offset) == offset || offset == loan.stopped_at) && place < cursor) return false;
   }
   const bool is_first = !queue->writes.is_worth_keeping();
-  BeginAt(*queue, found == loans_.end() ? nullptr : &found->second, client, offset);
+  Loan* const its_loan = found == loans_.end() ? nullptr : &found->second;
+  const bool chooses = its_loan != nullptr && its_loan->chooses;
+  BeginAt(*queue, its_loan, client, offset);
+  if (chooses) FULMAR_RETURN_IF_ERROR(CheckFence(*queue, *its_loan, client, offset));
   if (place == queue->progress.cursor()) return is_first || place != cursor;
   if (place > queue->progress.cursor()) {
     const int64_t acknowledged = queue->progress.counts().ended[index::Outcome::kAcknowledged];
@@ -317,12 +347,14 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   Group* const group = context_.state.FindGroup(pull.group);
   if (!pull.only_looks) FULMAR_RETURN_IF_ERROR(CheckReadsByOffset(context_.state, pull.group, queue));
   SubscribedQueue* own = Of(pull, group);
+  bool skips_by_default = false;
   if (pull.has_queue && group != nullptr && !group->deleting) {
+    skips_by_default = !given_without_place_.empty() && SkipsByDefault(pull, *group, queue);
     const bool is_outdated =
         !outdated_.empty() && outdated_.contains(LentTo(*group, {pull.topic, pull.queue}, pull.client));
     // Until its heartbeat, a client of a broadcast group would pass its fence and the older shards of its topic.
     const bool awaits_heartbeat = EachGetsAll(*group) && members_.IsNewTo(*group);
-    if (is_outdated || (own == nullptr && (pull.lacks_place || awaits_heartbeat))) {
+    if (is_outdated || (own == nullptr && (pull.lacks_place || awaits_heartbeat || skips_by_default))) {
       FULMAR_ASSIGN_OR_RETURN(own, Enter(*group, {pull.topic, pull.queue}, pull.client));
     }
   }
@@ -333,6 +365,7 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
     return Elsewhere(consumes ? queue.counters.min : queue.counters.next);
   }
   Loan& loan = loans_[KeyOf(*own)];
+  if (skips_by_default) loan.chooses = pull.offset;
   if (pull.offset != own->loan.pulled_to()) own->loan.leap_ = {};
   if (!pull.lacks_place && IsFromElsewhere(*own, pull.client, pull.offset)) Moved(*own);
   loan.given_to = std::max(loan.given_to, own->progress.cursor());
@@ -667,7 +700,7 @@ void MemberQueues::Moved(SubscribedQueue& queue, ResetFence::Old old) {
   old.highest = std::min(old.highest, queue.queue.counters.next);
   loan.fence.emplace(place, old);
   loan.saved = -1;
-  loan.chooses = false;
+  loan.chooses.reset();
   loan.fence_until_ms = loan.may_pause_until_ms = In(times::kMemberSilenceMs);
   loan.tell_at_ms = In(times::kMomentMs);  // if it does not pull by then, it has no room for more
   Note(queue, loan);

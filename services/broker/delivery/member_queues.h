@@ -60,7 +60,7 @@ class MemberQueues {
   absl::StatusOr<GroupPlace> EndConsumedElsewhere(Group& group, const ConsumedElsewhere& command);
   bool Lock(Group& group, const QueueName& name, const ClientRef& client);
   void Unlock(const std::string& group, const QueueName& name, const ClientRef& client);
-  // What Take() would answer. Changes nothing.
+  // What Take() would answer. It gives the group no place.
   absl::StatusOr<int64_t> Peek(const std::string& group, const QueueName& name, const ClientRef& client);
 
   // The progress that this pull consumes. Null: it only reads, or the group has no place in the topic.
@@ -126,7 +126,7 @@ class MemberQueues {
     absl::btree_map<std::string, LastAnswer> given_to_member;
     std::string client_id;           // who asked for the queue last
     int64_t until_ms = 0;            // it has the queue until then, even without a lock
-    bool chooses = false;            // the member was told that the group has no offset, and has not named one yet
+    std::optional<int64_t> chooses;  // the queue's end when the member was told to choose, until it names an offset
     bool waits = false;              // for receivers to finish
     bool may_retake = false;         // it has given the queue up because of a reset, and is ready to take it again
     std::string reader;              // whose pulls go on from the group's place
@@ -160,6 +160,10 @@ class MemberQueues {
   // offset.
   void ChooseAsAnnounced(Subscription& place, const ClientRef& client);
   void BeginAt(SubscribedQueue& queue, Loan* loan, const ClientRef& client, int64_t offset);
+  AskedStart AskedBy(const std::string& group, const ClientRef& client) const;
+  // For each pull. Returns whether it is the first since Peek() has left the choice to a client, and the client's
+  // default would skip messages that were sent since the group's creation.
+  bool SkipsByDefault(const PullCommand& pull, const Group& group, const Queue& queue);
   // The next leader must know where the group is in the queue.
   void KeepPlace(SubscribedQueue& queue);
   bool ReceiversWork(const SubscribedQueue& queue) const;
@@ -193,6 +197,7 @@ class MemberQueues {
   // client may be one that keeps its progress itself.
   struct Given {
     int64_t to = -1, until_ms = 0;
+    std::optional<int64_t> chooses;  // as in a Loan
   };
   absl::btree_map<std::pair<uint64_t, index::QueueId>, Given> given_without_place_;  // by Group::number
 };

@@ -7,11 +7,12 @@
 
 namespace fulmar::broker {
 
-void Consumers::OfferStart(Subscription& place) {
+void Consumers::OfferStart(Subscription& place, AskedStart asked) {
   place.start_choice.is_of_classic_client_ = true;
   const auto has_begun = [](const auto& queue) { return queue->writes.is_worth_keeping(); };
   if (std::any_of(place.queues().begin(), place.queues().end(), has_begun)) return;
-  if (ClientMayChooseStart(context_, *place.group, *place.topic)) place.start_choice.opened_ = context_.env.clock.Now();
+  if (ClientMayChooseStart(context_, *place.group, *place.topic, asked))
+    place.start_choice.opened_ = context_.env.clock.Now();
 }
 
 void Consumers::ChooseStart(Subscription& place, absl::Time start) {

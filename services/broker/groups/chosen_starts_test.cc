@@ -39,10 +39,31 @@ class ChosenStartTest : public testing::TestWithParam<uint32_t>, public MembersW
     const auto take = [&](auto done) { shard->TakeQueue({{.client_id = id}, "g", {"t", queue}}, done); };
     return Ask<absl::StatusOr<int64_t>>(take).value_or(-1);
   }
-  void PullAt(const std::string& id, int32_t queue, int64_t offset) {
+  int64_t PeekFor(const std::string& id, int32_t queue) {
+    const auto peek = [&](auto done) { shard->TakeQueue({{.client_id = id}, "g", {"t", queue}, true}, done); };
+    return Ask<absl::StatusOr<int64_t>>(peek).value_or(-1);
+  }
+  absl::Status SaveAt(const std::string& id, int32_t queue, int64_t offset) {
+    return Ask<absl::Status>([&](auto done) { shard->SaveOffset({.client_id = id}, "g", {"t", queue}, offset, done); });
+  }
+  // The group is created, and then each queue gets the offsets 6 and 7.
+  void CreateGroupAndSend() {
+    definitions.EnsureGroup({.name = "g", .created = clock.Now()}, [](const auto&) {});
+    scheduler.RunFor(absl::Seconds(1));
+    PutIntoEach();
+    PutIntoEach();
+    scheduler.RunFor(absl::Minutes(5));
+  }
+  size_t PopFrom(absl::Time start) {
+    ReceiveCommand pop = Popping("first");
+    pop.starts_at = start;
+    return Get(pop).size();
+  }
+  // Returns where the client is to go on.
+  int64_t PullAt(const std::string& id, int32_t queue, int64_t offset) {
     PullCommand pull{.client = {.client_id = id}, .topic = "t", .group = "g", .queue = queue, .offset = offset};
-    pull.has_queue = true;
-    ASSERT_TRUE(Ask<absl::StatusOr<PullOutcome>>([&](auto done) { shard->Pull(pull, done); }).ok());
+    pull.has_queue = pull.refuse_outside = true;
+    return Ask<absl::StatusOr<PullOutcome>>([&](auto done) { shard->Pull(pull, done); }).value().next_offset;
   }
   const index::SubscriptionDefinition* Stored() {
     scheduler.RunFor(absl::Seconds(1));
@@ -102,6 +123,75 @@ TEST_P(ChosenStartTest, TheFirstOffsetOfAPullConsumerSaysThatItWantsOnlyNewMessa
   EXPECT_EQ(StartFor("second", 1), 6);
   EXPECT_EQ(Stored() != nullptr, StoresSubscriptions());
 }
+
+TEST_P(ChosenStartTest, APushConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
+  CreateGroupAndSend();
+
+  Join("first", Begins::kAtNewest);
+
+  EXPECT_EQ(StartFor("first", 0), 6);
+  Crash();
+  EXPECT_EQ(StartFor("second", 1), 6);
+}
+
+TEST_P(ChosenStartTest, APullConsumerThatBeginsAtTheEndIsSentBackToTheCreationOfItsGroup) {
+  CreateGroupAndSend();
+  Join("first", Begins::kUnknown);
+  ASSERT_EQ(StartFor("first", 0), -1);
+  ASSERT_EQ(StartFor("first", 1), -1);
+
+  EXPECT_EQ(PullAt("first", 0, 8), 6);
+  EXPECT_EQ(PullAt("first", 0, 8), 6) << "the answer may have been lost";
+  EXPECT_FALSE(SaveAt("first", 1, 8).ok());
+  EXPECT_EQ(PullAt("first", 1, 8), 6);
+
+  EXPECT_EQ(PullAt("first", 0, 6), 8);
+  EXPECT_TRUE(SaveAt("first", 0, 8).ok());
+  EXPECT_EQ(StartFor("second", 0), 8);
+}
+
+TEST_P(ChosenStartTest, SoIsOneThatHasSentNoHeartbeat) {
+  CreateGroupAndSend();
+  ASSERT_EQ(PeekFor("first", 0), -1);
+  ASSERT_EQ(PeekFor("first", 1), -1);
+
+  EXPECT_EQ(PullAt("first", 0, 8), 6);
+  EXPECT_EQ(PullAt("first", 1, 8), 6);
+  EXPECT_EQ(PullAt("first", 1, 6), 8);
+}
+
+TEST_P(ChosenStartTest, OneWithoutAHeartbeatThatReadsUpToTheEndIsNotSentBack) {
+  CreateGroupAndSend();
+  ASSERT_EQ(PeekFor("first", 0), -1);
+
+  ASSERT_EQ(PullAt("first", 0, 4), 8);
+
+  EXPECT_EQ(PullAt("first", 0, 8), 8);
+}
+
+TEST_P(ChosenStartTest, ATimeThatTheProgramHasNamedMayLieAfterTheCreationOfItsGroup) {
+  CreateGroupAndSend();
+  Join("first", Begins::kAtTime);
+  ASSERT_EQ(StartFor("first", 0), -1);
+
+  EXPECT_EQ(PullAt("first", 0, 8), 8);
+}
+
+TEST_P(ChosenStartTest, APopConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
+  CreateGroupAndSend();
+
+  EXPECT_EQ(PopFrom(absl::InfiniteFuture()), 4U);
+}
+
+TEST_P(ChosenStartTest, APopConsumerBeginsAtTheTimeThatItNames) {
+  CreateGroupAndSend();
+  const absl::Time time = clock.Now();
+  PutIntoEach();
+
+  EXPECT_EQ(PopFrom(time), 2U);
+}
+
+TEST_P(ChosenStartTest, TheTimeZeroIsBeforeAllMessages) { EXPECT_EQ(PopFrom(absl::UnixEpoch()), 8U); }
 
 TEST_P(ChosenStartTest, AnOffsetThatWasFoundByTimeLosesNoLaterMessageOfOtherQueues) {
   Join("first", Begins::kAtTime);

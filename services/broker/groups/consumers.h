@@ -73,7 +73,7 @@ class Consumers {
   // Changes ConsumerActivity::had_consumer(), and has that written.
   void SetHadConsumer(Subscription& place, bool had);
   // A classic member has just made this place. It may choose the start if ClientMayChooseStart() says so.
-  void OfferStart(Subscription& place);
+  void OfferStart(Subscription& place, AskedStart asked);
   // Both end such a choice, and do nothing without one: all queues begin at `start`, or where the group's definition says.
   void ChooseStart(Subscription& place, absl::Time start);
   void KeepStart(Subscription& place) { ChooseStart(place, absl::InfinitePast()); }

@@ -56,7 +56,7 @@ int64_t StartOf(const ShardContext& context, absl::Time start, const Queue& queu
   return std::max(first, queue.doomed_below);
 }
 
-bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic) {
+bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic, AskedStart asked) {
   if (group.definition.from == index::StartFrom::kLatest || group.definition.earliest_was_chosen) return false;
   if (group.definition.mode == index::ConsumeMode::kBroadcast) return false;
   if (index::SelectsChannels(group.definition, topic.definition)) return false;
@@ -68,8 +68,14 @@ bool ClientMayChooseStart(const ShardContext& context, const Group& group, const
     if (!topic.definition.closed.empty() &&
         FirstStoredSince(context, group.definition.created, *queue) == queue->counters.min)
       return false;
-    return !IsYoung(context, *queue);
+    return asked == AskedStart::kTime || !IsYoung(context, *queue);
   });
+}
+
+absl::Time BoundedStart(const Group& group, AskedStart asked, absl::Time start) {
+  const absl::Time created = group.definition.created;  // The epoch means that it is not known.
+  if (asked == AskedStart::kMayBeDefault && created > absl::UnixEpoch()) start = std::min(start, created);
+  return start <= absl::UnixEpoch() ? absl::InfinitePast() : start;
 }
 
 absl::Time StartBehindOffset(const ShardContext& context, const Queue& queue, int64_t offset,

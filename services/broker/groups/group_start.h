@@ -34,11 +34,18 @@ bool IsProgressOf(const ShardContext& context, const Group& group, const index::
 int64_t StartOf(const ShardContext& context, const Group& group, const Queue& queue);
 int64_t StartOf(const ShardContext& context, absl::Time start, const Queue& queue);
 
+// Whether a classic client has said that its program has named a time. Any other starting point may be its default.
+enum class AskedStart : uint8_t { kMayBeDefault, kTime };
+
 // Whether a client that has a starting point of its own, as classic clients do, may use that instead of StartOf().
-// It may not if the subscription exists or the group's start was chosen, if the topic holds a state or the group's
-// retries, or if all its queues are young: a consumer that is started for the first time gets what was sent just
-// before. Nor if the group may have had a place here that the offset service has lost, or could not keep.
-bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic);
+// It may not if the subscription exists or the group's start was chosen, or if the topic holds a state or the group's
+// retries. Nor if the group may have had a place here that the offset service has lost, or could not keep.
+// Its default does not count if all queues are young, so that a new consumer gets what was sent just before.
+bool ClientMayChooseStart(const ShardContext& context, const Group& group, const Topic& topic,
+                          AskedStart asked = AskedStart::kMayBeDefault);
+
+// What was sent since a group's creation is meant for it, so a client's default starts no later than that.
+absl::Time BoundedStart(const Group& group, AskedStart asked, absl::Time start);
 
 // The start for all queues that follows from the offset which a client has chosen in one of them. It is `asked` if the
 // client wants nothing that was stored before then. In doubt, it is earlier than the client meant.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -32,8 +33,20 @@ constexpr size_t kTopicWord = 8, kHandleWord = 9;
 // that it hands the message back, and the group's attempts decide when it becomes a dead letter.
 constexpr int32_t kMostRetriesShown = 15;
 
-// The initMode of CONSUME_FROM_FIRST_OFFSET. Clients send another one for all other starting points.
-constexpr int64_t kInitAtOldest = 0;
+// The values of initMode. Java's push consumer says "newest" for all starting points but CONSUME_FROM_FIRST_OFFSET.
+constexpr int64_t kInitAtOldest = 0, kInitAtNewest = 1, kInitAtTime = 2;
+
+absl::StatusOr<std::optional<absl::Time>> StartOfPop(const Fields& fields) {
+  FULMAR_ASSIGN_OR_RETURN(const int64_t mode, fields.NumberOr("initMode", kInitAtOldest));
+  if (mode == kInitAtOldest) return std::optional<absl::Time>();
+  if (mode == kInitAtNewest) return std::optional(absl::InfiniteFuture());
+  if (mode != kInitAtTime) {
+    return errors::BadRequest(absl::StrCat(
+        "initMode ", mode, " is not known: use 0 for the oldest message, 1 for new ones, or 2 with initTime"));
+  }
+  FULMAR_ASSIGN_OR_RETURN(const int64_t time_ms, fields.Number("initTime"));
+  return std::optional(absl::FromUnixMillis(time_ms));
+}
 
 Answer PopTimes(int64_t now_ms, absl::Duration invisible) {
   Answer answer;
@@ -187,8 +200,7 @@ absl::StatusOr<broker::ReceiveCommand> PopCalls::ToCommand(const Call& call) {
   FULMAR_ASSIGN_OR_RETURN(const int64_t wait_ms, fields.NumberOr("pollTime", 0));
   command.wait = std::min(absl::Milliseconds(wait_ms), call.caller.time_left() - kAnswersBeforeTokenEnds);
   command.reports_failures = true;
-  FULMAR_ASSIGN_OR_RETURN(const int64_t init_mode, fields.NumberOr("initMode", kInitAtOldest));
-  command.starts_at_end = init_mode != kInitAtOldest;
+  FULMAR_ASSIGN_OR_RETURN(command.starts_at, StartOfPop(fields));
   const auto kind = fields.Text("expType") == "SQL92" ? broker::FilterKind::kSql : broker::FilterKind::kClassicTag;
   FULMAR_ASSIGN_OR_RETURN(command.filter, filters_.Get(kind, std::string(fields.Text("exp"))));
   return command;
