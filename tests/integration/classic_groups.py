@@ -280,7 +280,7 @@ def _(context):
     )
 
 
-@case("classic groups: two processes with one client id, and setNamespaceV2, are reported")
+@case("classic groups: two processes with one client id are reported")
 def _(context):
     server = context.server()
     topic_with(server, 0)
@@ -291,12 +291,7 @@ def _(context):
     check("c1 (duplicate id)" in server.run_ctl("doctor").stdout, "doctor says nothing")
     second.leave()
     same(server.json("group", "describe", "g")["clients"], ["c1"], "the one that stays")
-    first.ask(classic.LIST_MEMBERS, consumerGroup="g", ns="space", nsd="true")
-    until(
-        lambda: {"duplicate_client_id", "namespace_v2_ignored"} <= {each["event"] for each in server.events()},
-        10,
-        "warnings",
-    )
+    until(lambda: "duplicate_client_id" in {each["event"] for each in server.events()}, 10, "the warning")
 
 
 @case("classic groups: tools may read the retries of a group and clone its offsets")

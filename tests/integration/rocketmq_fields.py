@@ -12,7 +12,7 @@ import grpc_calls
 from classic_consumer import MAX_OFFSET, NOT_FOUND, NOTHING_NEW, PULL, QUERY_OFFSET, Consumer, messages_of
 from classic_groups import QUICK_RETENTION, await_oldest
 from classic_pop import POP
-from classic_port import SUCCESS
+from classic_port import GET_ROUTE, SUCCESS
 from classic_producer import ROLLBACK, SEND, Producer, batch_of, text_of
 from classic_sends import COMPRESSED, in_ms
 from harness import ROOT, case, check, same, until
@@ -385,6 +385,36 @@ def _(trial, names):
     for body in (b"a", b"b"):
         young.store(body)
     same((young.pop(initMode=1), young.answered()), ((SUCCESS, ""), [b"a", b"b"]), "a queue with its first message")
+
+    trial.server.ctl("group", "create", "created")
+    trial.store(b"c")
+    trial.group = "created"
+    same((trial.pop(initMode=1), trial.answered()), ((SUCCESS, ""), [b"c"]), "what was sent since its creation")
+
+    time.sleep(0.01)
+    start_ms = in_ms(0)
+    young.store(b"c")
+    young.group = "timed"
+    same((young.pop(initMode=2, initTime=start_ms), young.answered()), ((SUCCESS, ""), [b"c"]), "from a time")
+    check("initTime" in young.pop(initMode=2)[1], "mode 2 was taken without a time")
+    check("initMode 3 is not known" in young.pop(initMode=3)[1], "an unknown mode was taken")
+
+
+@probe("every request", "refused", "ns")
+def _(trial, names):
+    trial.store()
+    namespace = {"ns": "prod", "nsd": "true"}
+    send = {"a": "p", "b": trial.topic, "e": 0, "f": 0, "i": "", "m": "false"}
+    pull = {"consumerGroup": trial.group, "topic": trial.topic, "queueId": 0, "queueOffset": 0, "maxMsgNums": 1}
+    answers = (
+        trial.client.ask(SEND, b"x", **send, **namespace),
+        trial.client.ask(PULL, sysFlag=0, **pull, **namespace),
+        trial.pop(**namespace),
+    )
+    for code, remark in answers:
+        check(code != SUCCESS and "setNamespaceV2" in remark, remark)
+    same(trial.client.ask(GET_ROUTE, topic=trial.topic, **namespace)[0], SUCCESS, "a route")
+    same(trial.bodies(), [b"x"])
 
 
 @probe("topic", "honoured", "readQueueNums")

@@ -51,6 +51,15 @@ bool WithholdRefusal(int32_t request, const Answer& answer) {
   return true;
 }
 
+// A client with setNamespaceV2 adds it to every request. It still gets routes, because Java reports each refusal of one
+// as a missing topic, and the program would never see the reason.
+absl::Status CheckNamespaceV2(const Frame& request) {
+  if (!request.fields.Flag("nsd") || request.fields.Text("ns").empty() || request.code == kGetRouteInfoByTopic)
+    return absl::OkStatus();
+  return errors::BadRequest(
+      "setNamespaceV2 would separate nothing here: use setNamespace, which makes the namespace a part of each name");
+}
+
 struct WaitingCall {
   Call call;
   Reply reply;
@@ -152,6 +161,7 @@ void CallTable::AwaitTurn(Call call, Reply reply) {
 
 void CallTable::Run(Call call, Reply reply) {
   if (const absl::Status known = call.caller.CheckKnown(); !known.ok()) return std::move(reply)(ErrorAnswer(known));
+  if (const absl::Status fits = CheckNamespaceV2(call.request); !fits.ok()) return std::move(reply)(ErrorAnswer(fits));
   const auto handler = handlers_.find(call.request.code);
   if (handler != handlers_.end()) return handler->second(std::move(call), std::move(reply));
   if (others_) return others_(std::move(call), std::move(reply));

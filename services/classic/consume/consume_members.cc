@@ -9,7 +9,6 @@
 #include "services/broker/filter/filter.h"
 #include "services/classic/wire/json_body.h"
 #include "services/classic/wire/json_text.h"
-#include "services/common/monitoring/log.h"
 
 namespace fulmar::classic {
 namespace {
@@ -72,12 +71,6 @@ void ListMembers(const Core& core, const Call& call, Reply reply) {
   const absl::StatusOr<std::string> group = call.fields().Required("consumerGroup");
   absl::Status allowed = group.ok() ? call.caller.CheckGroup(*group) : group.status();
   if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
-  if (call.fields().Has("ns")) {
-    FULMAR_LOG_EVERY(absl::Minutes(1), kWarn, "namespace_v2_ignored",
-                     {{"group", *group},
-                      {"client", call.session->client_id()},
-                      {"remedy", "setNamespaceV2 separates nothing: use setNamespace"}});
-  }
   core.shard.ListMembers(
       call.session->client(), *group,
       OnLoop<absl::StatusOr<std::vector<std::string>>>(
