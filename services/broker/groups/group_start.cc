@@ -74,7 +74,9 @@ bool ClientMayChooseStart(const ShardContext& context, const Group& group, const
 
 absl::Time BoundedStart(const Group& group, AskedStart asked, absl::Time start) {
   const absl::Time created = group.definition.created;  // The epoch means that it is not known.
-  if (asked == AskedStart::kMayBeDefault && created > absl::UnixEpoch()) start = std::min(start, created);
+  // The offset service takes a start at the very creation for that of `--from latest`, and replaces it by the group's.
+  if (asked == AskedStart::kMayBeDefault && created > absl::UnixEpoch())
+    start = std::min(start, created - absl::Microseconds(1));
   return start <= absl::UnixEpoch() ? absl::InfinitePast() : start;
 }
 
