@@ -46,14 +46,6 @@ class ChosenStartTest : public testing::TestWithParam<uint32_t>, public MembersW
   absl::Status SaveAt(const std::string& id, int32_t queue, int64_t offset) {
     return Ask<absl::Status>([&](auto done) { shard->SaveOffset({.client_id = id}, "g", {"t", queue}, offset, done); });
   }
-  // The group is created, and then each queue gets the offsets 6 and 7.
-  void CreateGroupAndSend() {
-    definitions.EnsureGroup({.name = "g", .created = clock.Now()}, [](const auto&) {});
-    scheduler.RunFor(absl::Seconds(1));
-    PutIntoEach();
-    PutIntoEach();
-    scheduler.RunFor(absl::Minutes(5));
-  }
   size_t PopFrom(absl::Time start) {
     ReceiveCommand pop = Popping("first");
     pop.starts_at = start;
@@ -124,73 +116,6 @@ TEST_P(ChosenStartTest, TheFirstOffsetOfAPullConsumerSaysThatItWantsOnlyNewMessa
   EXPECT_EQ(Stored() != nullptr, StoresSubscriptions());
 }
 
-TEST_P(ChosenStartTest, APushConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
-  CreateGroupAndSend();
-
-  Join("first", Begins::kAtNewest);
-
-  EXPECT_EQ(StartFor("first", 0), 6);
-  Crash();
-  EXPECT_EQ(StartFor("second", 1), 6);
-}
-
-TEST_P(ChosenStartTest, APullConsumerThatBeginsAtTheEndIsSentBackToTheCreationOfItsGroup) {
-  CreateGroupAndSend();
-  Join("first", Begins::kUnknown);
-  ASSERT_EQ(StartFor("first", 0), -1);
-  ASSERT_EQ(StartFor("first", 1), -1);
-
-  EXPECT_EQ(PullAt("first", 0, 8), 6);
-  EXPECT_EQ(PullAt("first", 0, 8), 6) << "the answer may have been lost";
-  EXPECT_FALSE(SaveAt("first", 1, 8).ok());
-  EXPECT_EQ(PullAt("first", 1, 8), 6);
-
-  EXPECT_EQ(PullAt("first", 0, 6), 8);
-  EXPECT_TRUE(SaveAt("first", 0, 8).ok());
-  EXPECT_EQ(StartFor("second", 0), 8);
-}
-
-TEST_P(ChosenStartTest, SoIsOneThatHasSentNoHeartbeat) {
-  CreateGroupAndSend();
-  ASSERT_EQ(PeekFor("first", 0), -1);
-  ASSERT_EQ(PeekFor("first", 1), -1);
-
-  EXPECT_EQ(PullAt("first", 0, 8), 6);
-  EXPECT_EQ(PullAt("first", 1, 8), 6);
-  EXPECT_EQ(PullAt("first", 1, 6), 8);
-}
-
-TEST_P(ChosenStartTest, OneWithoutAHeartbeatThatReadsUpToTheEndIsNotSentBack) {
-  CreateGroupAndSend();
-  ASSERT_EQ(PeekFor("first", 0), -1);
-
-  ASSERT_EQ(PullAt("first", 0, 4), 8);
-
-  EXPECT_EQ(PullAt("first", 0, 8), 8);
-}
-
-TEST_P(ChosenStartTest, ATimeThatTheProgramHasNamedMayLieAfterTheCreationOfItsGroup) {
-  CreateGroupAndSend();
-  Join("first", Begins::kAtTime);
-  ASSERT_EQ(StartFor("first", 0), -1);
-
-  EXPECT_EQ(PullAt("first", 0, 8), 8);
-}
-
-TEST_P(ChosenStartTest, APopConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
-  CreateGroupAndSend();
-
-  EXPECT_EQ(PopFrom(absl::InfiniteFuture()), 4U);
-}
-
-TEST_P(ChosenStartTest, APopConsumerBeginsAtTheTimeThatItNames) {
-  CreateGroupAndSend();
-  const absl::Time time = clock.Now();
-  PutIntoEach();
-
-  EXPECT_EQ(PopFrom(time), 2U);
-}
-
 TEST_P(ChosenStartTest, TheTimeZeroIsBeforeAllMessages) { EXPECT_EQ(PopFrom(absl::UnixEpoch()), 8U); }
 
 TEST_P(ChosenStartTest, AnOffsetThatWasFoundByTimeLosesNoLaterMessageOfOtherQueues) {
@@ -228,6 +153,77 @@ TEST_P(ChosenStartTest, AStartThatWasChosenOnAnotherShardCountsHere) {
 
   Join("second", Begins::kAtNewest);
   EXPECT_EQ(StartFor("second", 1), 6);
+}
+
+// The group was created after the offset 5. Each queue has since got the offsets 6 and 7, and keeps them from 4 on.
+class WaitingGroupTest : public ChosenStartTest {
+ protected:
+  void SetUp() override {
+    definitions.groups["g"].created = clock.Now() + absl::Minutes(1);
+    ChosenStartTest::SetUp();
+    PutIntoEach();
+    PutIntoEach();
+    scheduler.RunFor(absl::Minutes(5));
+  }
+};
+INSTANTIATE_TEST_SUITE_P(, WaitingGroupTest, testing::Values(kNewestFormatVersion));
+
+TEST_P(WaitingGroupTest, APushConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
+  Join("first", Begins::kAtNewest);
+
+  EXPECT_EQ(StartFor("first", 0), 6);
+  Crash();
+  EXPECT_EQ(StartFor("second", 1), 6);
+}
+
+TEST_P(WaitingGroupTest, APullConsumerThatBeginsAtTheEndIsSentBackToTheCreationOfItsGroup) {
+  Join("first", Begins::kUnknown);
+  ASSERT_EQ(StartFor("first", 0), -1);
+  ASSERT_EQ(StartFor("first", 1), -1);
+
+  EXPECT_EQ(PullAt("first", 0, 8), 6);
+  EXPECT_EQ(PullAt("first", 0, 8), 6) << "the answer may have been lost";
+  EXPECT_FALSE(SaveAt("first", 1, 8).ok());
+  EXPECT_EQ(PullAt("first", 1, 8), 6);
+
+  EXPECT_EQ(PullAt("first", 0, 6), 8);
+  EXPECT_TRUE(SaveAt("first", 0, 8).ok());
+  EXPECT_EQ(StartFor("second", 0), 8);
+}
+
+TEST_P(WaitingGroupTest, SoIsOneThatHasSentNoHeartbeat) {
+  ASSERT_EQ(PeekFor("first", 0), -1);
+  ASSERT_EQ(PeekFor("first", 1), -1);
+
+  EXPECT_EQ(PullAt("first", 0, 8), 6);
+  EXPECT_EQ(PullAt("first", 1, 8), 6);
+  EXPECT_EQ(PullAt("first", 1, 6), 8);
+}
+
+TEST_P(WaitingGroupTest, OneWithoutAHeartbeatThatReadsUpToTheEndIsNotSentBack) {
+  ASSERT_EQ(PeekFor("first", 0), -1);
+
+  ASSERT_EQ(PullAt("first", 0, 4), 8);
+
+  EXPECT_EQ(PullAt("first", 0, 8), 8);
+}
+
+TEST_P(WaitingGroupTest, ATimeThatTheProgramHasNamedMayLieAfterTheCreationOfItsGroup) {
+  Join("first", Begins::kAtTime);
+  ASSERT_EQ(StartFor("first", 0), -1);
+
+  EXPECT_EQ(PullAt("first", 0, 8), 8);
+}
+
+TEST_P(WaitingGroupTest, APopConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
+  EXPECT_EQ(PopFrom(absl::InfiniteFuture()), 4U);
+}
+
+TEST_P(WaitingGroupTest, APopConsumerBeginsAtTheTimeThatItNames) {
+  const absl::Time time = clock.Now();
+  PutIntoEach();
+
+  EXPECT_EQ(PopFrom(time), 2U);
 }
 
 }  // namespace
