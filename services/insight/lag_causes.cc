@@ -47,7 +47,7 @@ constexpr Cause kQuota{"quota", v1::Finding::DEGRADED,
 constexpr Cause kRetries{"retries", v1::Finding::DEGRADED,
                          "Messages of {topic} need another attempt: consumers have failed or not acknowledged them.",
                          "Look for errors in the consumers' logs. After the last attempt, a message becomes a dead "
-                         "letter; a broadcast group gives it up instead."};
+                         "letter."};
 constexpr Cause kNotSubscribed{"not_subscribed", v1::Finding::DEGRADED,
                                "Consumers are connected, but none of them subscribes to {topic}.",
                                "Start a consumer that reads this topic. If the group no longer needs it, run "

@@ -62,10 +62,12 @@ constexpr Cause kRemoving{"removing", v1::Finding::DEGRADED,
                           "Retention removes messages of {topic} before {group} consumes them: {messages} so far, the "
                           "last one {seconds} s ago.",
                           "Add consumers, or let the topic keep its messages longer."};
-constexpr Cause kGivingUp{"giving_up", v1::Finding::DEGRADED,
-                          "Clients of {group} give up messages of {topic} after the last attempt: {messages} so far, "
-                          "the last one {seconds} s ago.",
-                          "Look for errors in the consumers' logs. A broadcast group has no dead letters."};
+constexpr Cause kGivingUp{
+    "giving_up", v1::Finding::DEGRADED,
+    "Clients of {group} give up messages of {topic} after the last attempt: {messages} so far, "
+    "the last one {seconds} s ago.",
+    "Look for errors in the consumers' logs. The messages are dead letters now, and `fulmarctl dlq "
+    "redrive {group}` sends them to their topic again."};
 constexpr Cause kMoreTopics{"more_topics", v1::Finding::NOTE, "Further problems of topics are not listed: {problems}.",
                             "The list of groups shows each group that loses messages."};
 constexpr Cause kParked{"parked_transactions", v1::Finding::DEGRADED,

@@ -42,7 +42,7 @@ constexpr Cause kQueueStuck{
     "whether you skip the message or not. A pull consumer may "
     "have finished this message, and hang on another. If a listener keeps failing the message, fix it, or end the "
     "message with `fulmarctl group skip {group} --topic {topic} --shard {shard} --queue {queue} --offset {offset} "
-    "--client={client}`. With `--dead-letter`, it is kept, unless this is a broadcast group."};
+    "--client={client}`. With `--dead-letter`, it is kept."};
 constexpr Cause kStuckAfterSkip{
     "stuck_after_skip", v1::Finding::DEGRADED,
     "The client {client} has finished nothing in queue {queue} of {topic} on {shard} since a message was skipped there "

@@ -187,10 +187,12 @@ def _(context):
     with consuming(server, "t", "g", "--invisible=1h"):
         until(lambda: api.send("t", "x") or deliveries(server), 20, "the client holds a message")
         held = deliveries(server)[0]
-        are_both_refused("has no dead letters", 4, "skip", "g", *place_of(held), "--dead-letter")
         for option in ("--topic", "--client"):
             are_both_refused("misspelled", NOT_FOUND, "deliver-now", "g", "--held", option, "misspelled")
             are_both_refused("must not be empty", USAGE, "deliver-now", "g", "--held", option, "")
             server.ctl("group", "deliveries", "g", option, "misspelled", status=NOT_FOUND)
         right = ["--topic", "t", "--client", held["clientId"]]
         same(server.json("group", "deliver-now", "g", "--waiting", *right)["messages"], 0, "with the right names")
+        for dry_run in (["--dry-run"], []):
+            server.ctl("group", "skip", "g", *place_of(held), "--dead-letter", *dry_run)
+        same(len(server.lines("dlq", "list", "g")), 1, "a broadcast group has dead letters too")

@@ -10,7 +10,6 @@
 #include "tools/fulmarctl/delivery_output.h"
 #include "tools/fulmarctl/insight_commands.h"
 #include "tools/fulmarctl/output.h"
-#include "tools/fulmarctl/readers.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -145,17 +144,8 @@ absl::StatusOr<Delivery> FindDelivery(Session& session, const DeliveryArguments&
   return found.front();
 }
 
-// A dry run must refuse what the server would.
-absl::Status CheckHasDeadLetters(Session& session, const std::string& group) {
-  FULMAR_ASSIGN_OR_RETURN(const Reader reader, ReaderOf(session, group));
-  if (!reader.is_broadcast) return absl::OkStatus();
-  return absl::FailedPreconditionError(
-      absl::StrCat("the broadcast group '", group, "' has no dead letters; skip the message instead"));
-}
-
 absl::Status SkipDelivery(Session& session, const DeliveryArguments& arguments, bool json) {
   FULMAR_ASSIGN_OR_RETURN(const Delivery delivery, FindDelivery(session, arguments));
-  if (arguments.dry_run && arguments.dead_letter) FULMAR_RETURN_IF_ERROR(CheckHasDeadLetters(session, arguments.group));
   if (!arguments.dry_run) {
     SettleRequest request;
     request.set_group(arguments.group);

@@ -68,11 +68,11 @@ void AddSettings(CLI::App& command, const std::shared_ptr<GroupArguments>& argum
   command.add_option("NAME", arguments->name, "The consumer group's name")->required();
   command.add_option("--order", arguments->order, "fifo: deliver each message group in order, and other messages in the order of their queue; concurrent: deliver everything at once. Without it, the message groups of fifo and mixed topics are delivered in order. Channels always are")
       ->check(CLI::IsMember({"concurrent", "fifo"}, CLI::ignore_case));
-  command.add_option("--mode", arguments->mode, "clustering: the clients share the messages; broadcast: each client gets all messages that are sent after its start")
+  command.add_option("--mode", arguments->mode, "clustering: the clients share the messages; broadcast: each client gets all of them")
       ->check(CLI::IsMember({"clustering", "broadcast"}, CLI::ignore_case));
   command.add_option("--channels", arguments->channels, "Which channels of lite topics a member gets. shared (the default): those that it has subscribed to; exclusive: those that it was the last to subscribe to; all: any, without subscribing")
       ->check(CLI::IsMember({"shared", "exclusive", "all"}, CLI::ignore_case));
-  command.add_option("--max-attempts", arguments->max_attempts, "Deliveries before a message becomes a dead letter (broadcast: before it is dropped for the client)")
+  command.add_option("--max-attempts", arguments->max_attempts, "Deliveries before a message becomes a dead letter")
       ->check(CLI::Range(1, 1000));
   command.add_option("--from", arguments->from, "Where a new group starts: earliest or latest")
       ->check(CLI::IsMember({"earliest", "latest"}, CLI::ignore_case));

@@ -47,7 +47,6 @@ absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group) {
   const auto answer = CallAdmin(session, &AdminService::Stub::DescribeGroup, request);
   if (!answer.ok()) return answer.status();
   Reader reader{.group = group, .topics = {}, .clients = {}, .topics_of_client = {}};
-  reader.is_broadcast = answer->group().mode() == admin::v1::CONSUME_MODE_BROADCAST;
   for (const admin::v1::GroupQueueState& queue : answer->queues()) reader.topics.insert(queue.topic());
   reader.topics.insert(answer->topics_without_progress().begin(), answer->topics_without_progress().end());
   // Of several shards each names the client.

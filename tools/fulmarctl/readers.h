@@ -18,7 +18,6 @@ struct Reader {
   std::set<std::string> topics;      // it has a place in them
   std::vector<std::string> clients;  // that are connected, without guests
   std::map<std::string, std::set<std::string>> topics_of_client;
-  bool is_broadcast = false;
 };
 
 // Errors: NotFound, Unavailable (a shard does not answer).

@@ -63,7 +63,7 @@ class RemedyCalls {
   // Errors: ConsumerGroupNotFound.
   virtual void ListDeliveries(ListDeliveriesCommand command, index::Done<DeliveryList> done) = 0;
   // Answers how many it has acted on, once a new leader would know that.
-  // Errors: ConsumerGroupNotFound, PreconditionFailed (dead letters of a broadcast group), those of the log.
+  // Errors: ConsumerGroupNotFound, those of the log.
   virtual void SettleDeliveries(SettleDeliveriesCommand command, index::Done<int32_t> done) = 0;
   // Of the consumers of `group`, or of all if it is empty.
   virtual void ListHoldings(std::string group, index::Done<std::vector<Holding>> done) = 0;

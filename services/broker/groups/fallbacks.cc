@@ -38,7 +38,6 @@ Fallbacks::Fallbacks(int64_t cursor, const index::QueueProgress& saved) : saved_
 }
 
 void Fallbacks::Update(ShardContext& context, const SubscribedQueue& queue) {
-  if (queue.subscription.instance != nullptr) return;  // broadcast groups have no copies
   const int64_t cursor = queue.progress.cursor();
   const uint64_t stamp = StampOfCopies(context, queue.subscription.group_name());
   if (std::exchange(copies_stamp_, stamp) != stamp)

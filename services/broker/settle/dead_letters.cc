@@ -35,7 +35,6 @@ void DeadLetters::Move(SubscribedQueue& queue, int64_t offset, DoneStatus done, 
   if (!inserted) return;
   it->second.hold = queue.progress.Hold(offset);
   it->second.may_expire = if_expired == IfExpired::kEnd;
-  if (queue.subscription.instance != nullptr) return Finish(key, End::kGivenUp, absl::OkStatus());
   const absl::StatusOr<const index::QueueEntry*> entry = consumers_.Entry(queue, offset);
   if (!entry.ok()) return Finish(key, absl::IsNotFound(entry.status()) ? End::kGone : End::kFailed, entry.status());
   it->second.visible_since_ms = (*entry)->store_time_ms;
@@ -94,7 +93,7 @@ void DeadLetters::Finish(const Key& key, End end, const absl::Status& status) {
     }
     changes_.Changed(*queue);
   }
-  if (end == End::kGivenUp && queue != nullptr) {
+  if (end == End::kMoved && queue != nullptr && queue->subscription.instance != nullptr) {
     context_.observer().OnGivenUp(queue->subscription.topic_name(), queue->subscription.group_name());
     context_.trace.Add(TraceKind::kGivenUp, queue->queue.id, offset, 0, queue->subscription.group_name(), queue->subscription.instance->client_id);
   } else if (end == End::kExpired && queue != nullptr) {

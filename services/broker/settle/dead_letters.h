@@ -18,7 +18,7 @@ namespace fulmar::broker {
 // Moves a message of which a group has no attempt left into the group's dead-letter topic, %DLQ%<group>: an ordinary topic of one queue,
 // made when first needed. First the copy becomes durable, then the original counts as acknowledged; a crash between them leaves a
 // second copy, never none. What has expired ends without a copy. The copy keeps id, tag, keys, properties and body, and says where it came from.
-// In a broadcast group the message ends for that one client without a copy: the others have had it, and a redrive would give it to all again.
+// In a broadcast group, each client that fails the message leaves a letter of its own.
 class DeadLetters {
  public:
   DeadLetters(ShardContext& context, Consumers& consumers, AutoCreate& definitions, QueueChanges& changes)
@@ -43,7 +43,7 @@ class DeadLetters {
   SubscribedQueue* Find(const Key& key);
   void OnBody(const Key& key, absl::StatusOr<common::SharedBytes> body);
   void Append(const Key& key, const common::SharedBytes& body, Topic& topic);
-  enum class End { kMoved, kGone /* retention was faster */, kExpired, kGivenUp, kFailed };
+  enum class End { kMoved, kGone /* retention was faster */, kExpired, kFailed };
   void Finish(const Key& key, End end, const absl::Status& status);
 
   ShardContext& context_;

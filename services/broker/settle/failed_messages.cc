@@ -201,7 +201,13 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
   const bool is_last =
       failure.delay_level < 0 || AttemptsAreUsedUp(group.retry, failure.failures, failure.client_retries);
   done = ThenNote(failure, is_last ? index::Outcome::kDead : index::Outcome::kRetried, std::move(done));
-  if (group.mode == index::ConsumeMode::kBroadcast) return std::move(done)(EndInBroadcast(failure, is_last));
+  if (group.mode == index::ConsumeMode::kBroadcast) {
+    // A copy would reach every member. After a refusal, the one that failed tries again by itself.
+    if (!is_last)
+      return std::move(done)(errors::BadRequest(
+          absl::StrCat("the members of the broadcast group '", group.name, "' retry by themselves")));
+    done = ThenCountGivenUp(failure, std::move(done));
+  }
   if (is_last) {
     source.since_ms = 0;
     source.topic_id = 0;
@@ -230,14 +236,13 @@ index::DoneStatus FailedMessages::ThenNote(const Failure& failure, index::Outcom
   };
 }
 
-// A copy would reach every member. After a refusal, the one that failed tries again by itself.
-absl::Status FailedMessages::EndInBroadcast(const Failure& failure, bool is_last) {
-  if (!is_last) {
-    return errors::BadRequest(
-        absl::StrCat("the members of the broadcast group '", failure.group, "' retry by themselves"));
-  }
-  context_.observer().OnGivenUp(CountedTopic(context_, failure.topic), failure.group);
-  return absl::OkStatus();
+index::DoneStatus FailedMessages::ThenCountGivenUp(const Failure& failure, index::DoneStatus done) {
+  return
+      [this, topic = failure.topic, group = failure.group, done = std::move(done)](const absl::Status& status) mutable {
+        if (status.ok() && context_.state.FindGroup(group) != nullptr)
+          context_.observer().OnGivenUp(CountedTopic(context_, topic), group);
+        std::move(done)(status);
+      };
 }
 
 bool FailedMessages::HoldsTopicOf(const Failure& failure) const {

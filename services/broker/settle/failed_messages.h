@@ -69,7 +69,7 @@ class FailedMessages {
   void Decide(const index::GroupDefinition& group, const Failure& failure, index::DoneStatus done);
   // Once `done` is told OK, the message will count as `how` when the member saves its offset.
   index::DoneStatus ThenNote(const Failure& failure, index::Outcome how, index::DoneStatus done);
-  absl::Status EndInBroadcast(const Failure& failure, bool is_last);
+  index::DoneStatus ThenCountGivenUp(const Failure& failure, index::DoneStatus done);
   bool HoldsTopicOf(const Failure& failure) const;
   absl::Status CheckShard(const Failure& failure) const;
   absl::Status CheckIsOpen(const Failure& failure, const absl::StatusOr<Topic*>& store) const;

@@ -217,10 +217,6 @@ class Remedies::Round {
 void Remedies::Settle(const SettleDeliveriesCommand& command, index::Done<int32_t> done) {
   const Group* const group = context_.state.FindGroup(command.group);
   if (group == nullptr || group->deleting) return std::move(done)(NoSuchGroup(command.group));
-  if (command.action == Action::kDeadLetter && group->definition.mode == index::ConsumeMode::kBroadcast) {
-    return std::move(done)(errors::PreconditionFailed(
-        absl::StrCat("the broadcast group '", command.group, "' has no dead letters; skip the message instead")));
-  }
   std::vector<std::pair<SubscribedQueue*, const OpenDelivery*>> found;
   for (const OpenDelivery& delivery : command.deliveries) {
     SubscribedQueue* const queue = Find(*group, delivery);

@@ -425,6 +425,7 @@ TEST_F(ShardRetriesTest, AMemberOfABroadcastGroupRetriesByItselfUntilItsAttempts
   EXPECT_TRUE(HandBack("u", position).ok());
 
   EXPECT_EQ(world.counts.given_up, 1U);
+  EXPECT_EQ(world.counts.dead_lettered, 1U);
 }
 
 TEST(MessageSourceTest, CopiesOfEarlierVersionsAndOfTheMirrorNameTheirTopic) {

@@ -134,7 +134,7 @@ const requestFor = ({ group, isBroadcast, place, clientId }: SkipProps) => ({
 
 function SkipChoice({ group, isBroadcast, listed }: { group: string; isBroadcast: boolean; listed: Delivery }) {
   const [delivery, setDelivery] = useState(listed);
-  const [keeps, setKeeps] = useState(!isBroadcast);
+  const [keeps, setKeeps] = useState(true);
   // A classic member keeps fetching while it is stuck, so under traffic no number would hold.
   const isFetched = listed.state === Delivery_State.FETCHED;
   const [takesLater, setTakesLater] = useState(isFetched);
@@ -193,18 +193,16 @@ function SkipChoice({ group, isBroadcast, listed }: { group: string; isBroadcast
           [t.body, message && excerptOf(message)],
         ]}
       />
-      {!isBroadcast && (
-        <Radio.Group
-          label={t.deliveries.whatBecomes}
-          value={String(keeps)}
-          onChange={(value) => setKeeps(value === "true")}
-        >
-          <Stack gap="xs" mt="xs">
-            <Radio value="true" label={t.deliveries.keep} />
-            <Radio value="false" label={t.deliveries.drop} />
-          </Stack>
-        </Radio.Group>
-      )}
+      <Radio.Group
+        label={t.deliveries.whatBecomes}
+        value={String(keeps)}
+        onChange={(value) => setKeeps(value === "true")}
+      >
+        <Stack gap="xs" mt="xs">
+          <Radio value="true" label={t.deliveries.keep} />
+          <Radio value="false" label={t.deliveries.drop} />
+        </Stack>
+      </Radio.Group>
       <Notice
         tone={heldBehind ? "warning" : "note"}
         title={heldBehind ? t.deliveries.behind(heldBehind) : takesLater ? t.deliveries.noneYet : t.deliveries.onlyThis}
