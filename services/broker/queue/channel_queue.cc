@@ -134,6 +134,7 @@ void ChannelQueue::PassUnread(int64_t end) {
   if (end <= front()) return;
   index::Outcomes& ended = tally().counts.ended;
   ended[Outcome::kUnread] += cursor_.MoveUp(end);
+  unread_ages_.Follow(ended[Outcome::kUnread], end);
 }
 
 void ChannelQueue::Open(uint64_t hash, Channel& channel) {
@@ -167,6 +168,7 @@ void ChannelQueue::Count(uint64_t hash, Channel& channel) {
     // The counts are stored apart from the positions, so after a crash there may be too few unread ones.
     const bool was_unread = offset >= channel.moved_from && counts.ended[Outcome::kUnread] > 0;
     was_unread ? --counts.ended[Outcome::kUnread] : ++counts.also_offered;
+    if (was_unread) unread_ages_.NoteRead(offset);
     if (offset < channel.moved_to) {
       ++counts.ended[Outcome::kSkipped];
     } else {
@@ -197,6 +199,7 @@ void ChannelQueue::DropLine(uint64_t hash, Channel& channel) {
   if (found == lines_.end()) return;
   Line& line = found->second;
   tally().counts.ended[Outcome::kUnread] += line.behind + std::ssize(line.flights);
+  unread_ages_.Follow(tally().counts.ended[Outcome::kUnread], front());
   while (!line.flights.empty()) RemoveFlight(line, line.flights.back());
   waiting_ -= std::exchange(line.behind, 0);
   line.waiting = kNone;
@@ -251,6 +254,20 @@ void ChannelQueue::Save(absl::Duration /*wall_minus_steady*/, index::QueueProgre
 void ChannelQueue::Restore(const index::QueueProgress& progress, const RestoreTimes& /*times*/) {
   ResetTo(index::LowestOpen(progress));
   MoveFront();
+}
+
+// The messages and the positions in them are gone already, so this counts the unread ones that are left.
+int64_t ChannelQueue::MoveUp(int64_t to, index::Outcome how) {
+  const int64_t lost = OrderedQueue::MoveUp(to, how);
+  if (how != Outcome::kRemoved || to <= floor_ || counts().ended[Outcome::kUnread] <= 0) return lost;
+  index::Outcomes& ended = tally().counts.ended;
+  unread_ages_.Follow(ended[Outcome::kUnread], front());
+  const int64_t from = std::min(to, front());
+  int64_t first = front();
+  const int64_t left = std::min(unread_ages_.From(to), CountUnread(from, front(), first).value_or(front() - from));
+  ended[Outcome::kRemoved] += std::exchange(ended[Outcome::kUnread], left) - left;
+  unread_ages_.Follow(left, front());
+  return lost;
 }
 
 void ChannelQueue::ResetTo(int64_t cursor) {
@@ -359,7 +376,8 @@ std::optional<int64_t> ChannelQueue::CountUnread(int64_t from, int64_t end, int6
   return unread;
 }
 
-// The balance also counts the unread messages that the retention has removed. A side that cannot be counted gets them.
+// The balance can still count some unread messages that the retention has removed. A side that cannot be counted gets
+// them.
 ChannelQueue::Unread ChannelQueue::UnreadAround(int64_t offset) const {
   const int64_t all = counts().ended[Outcome::kUnread], begin = std::min(floor(), front());
   const int64_t middle = std::clamp(offset, begin, front());

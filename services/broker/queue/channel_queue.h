@@ -12,6 +12,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/functional/function_ref.h"
 #include "services/broker/queue/ordered_queue.h"
+#include "services/broker/queue/unread_ages.h"
 #include "services/broker/state/channel_records.h"
 #include "services/common/threads/long_work.h"
 
@@ -107,6 +108,8 @@ class ChannelQueue final : public OrderedQueue {
   Handle Check(int64_t offset, int32_t attempt, uint32_t serial, bool own_term) override;
   bool MarkDone(int64_t offset, index::Outcome how = index::Outcome::kAcknowledged) override;
   bool RepeatAfter(int64_t offset, int64_t from, int64_t now_ms) override;
+  // Unread messages that the retention has removed count as removed too, but not as lost: nobody waited for them.
+  int64_t MoveUp(int64_t to, index::Outcome how = index::Outcome::kRemoved) override;
   // The store must forget all positions at the same time.
   void ResetTo(int64_t cursor) override;
   void Save(absl::Duration wall_minus_steady, index::QueueProgress& out) const override;
@@ -149,6 +152,7 @@ class ChannelQueue final : public OrderedQueue {
 
   ChannelStore& store_;
   int64_t floor_;
+  UnreadAges unread_ages_;
   absl::btree_map<uint64_t, std::unique_ptr<Channel>> channels_;
   absl::flat_hash_map<uint64_t, Channel*> by_hash_;  // The same, for the look-ups of each message.
   std::deque<uint64_t> due_;
