@@ -5,7 +5,6 @@
 #include "absl/container/btree_set.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/retry_topics.h"
-#include "services/broker/groups/broadcast_starts.h"
 #include "services/broker/queue/delivered_batches.h"
 #include "services/broker/shard_impl.h"
 #include "services/common/base/errors.h"
@@ -106,7 +105,6 @@ void ShardImpl::SweepClients() {
     SweepMembers();
     channels_.Sweep();
     const auto changed = [this](SubscribedQueue& queue) { queue_changes_.Changed(queue); };
-    consumers_.broadcast_starts().Decide(changed, [this](Subscription& subscription) { delivery_.Wake(subscription); });
     Consumers::Ended ended = consumers_.SweepInstances(changed);
     delivery_.EndOf(ended.subscriptions, errors::MessageNotFound("the client was gone for too long"));
     duties_->progress_copies.OnClientsForgotten(ended.forget);

@@ -37,6 +37,7 @@ constexpr std::array<uint8_t, kWithCounts + 1> kKnownOfMessage = {0, 7, 7, 31, 3
 constexpr uint32_t kHadConsumerField = 115;
 constexpr int kOutcomeShift = 5;  // no message waits to count as Outcome::kRetried, so three bits are enough
 constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102, kFailedField = 103, kGroupIdField = 104, kWithoutSessionField = 105;
+constexpr uint32_t kStandingField = 120;
 
 void WriteCounts(const QueueCounts& counts, std::string& bytes) {
   wire::Writer out(bytes);
@@ -115,6 +116,7 @@ void WriteBasis(const QueueProgress& progress, std::string& bytes) {
   out.NumberIfSet(kHadConsumerField, progress.had_consumer ? 1 : 0);
   out.NumberIfSet(kGenerationField, static_cast<int64_t>(progress.generation));
   out.NumberIfSet(kGroupIdField, static_cast<int64_t>(progress.group_id));
+  out.NumberIfSet(kStandingField, static_cast<int64_t>(progress.standing));
   if (progress.start) out.Number(kStartField, *progress.start == absl::InfinitePast() ? 0 : Sum(absl::ToUnixMicros(*progress.start), 1));
 }
 
@@ -139,6 +141,8 @@ bool ReadTaggedFields(std::string_view bytes, QueueProgress& progress) {
     if (in.Is(wire::WireType::kVarint) && in.field() == kHadConsumerField) progress.had_consumer = in.varint() != 0;
     if (in.Is(wire::WireType::kVarint) && in.field() == kGenerationField) progress.generation = in.varint();
     if (in.Is(wire::WireType::kVarint) && in.field() == kGroupIdField) progress.group_id = in.varint();
+    if (in.Is(wire::WireType::kVarint) && in.field() == kStandingField && in.varint() <= static_cast<uint64_t>(Standing::kLeftBehind))
+      progress.standing = static_cast<Standing>(in.varint());
     if (in.Is(wire::WireType::kVarint) && in.field() == kStartField)
       progress.start = in.varint() == 0 ? absl::InfinitePast() : TimeFromMicros(static_cast<int64_t>(in.varint() - 1));
     if (in.Is(wire::WireType::kBytes) && in.field() == kFailedField) ReadFailed(in.bytes(), progress.in_flight);
@@ -209,6 +213,7 @@ void PutIn(QueueProgress& whole, absl::Span<const QueueProgress> changes) {
     whole.cursor = copy.cursor;
     whole.sequence = copy.sequence;
     whole.seen = copy.seen;
+    whole.standing = copy.standing;
     whole.counts = copy.counts;
     whole.generation = copy.generation;
     whole.group_id = copy.group_id;
@@ -338,6 +343,7 @@ size_t MaxEncodedBytes(const QueueProgress& progress) {
   if (progress.had_consumer) members += 3;
   for (const MemberWish& member : progress.members) members += 1 + 2 * kVarint + member.expression.size();
   for (const MemberWish& wish : progress.without_session) members += 3 + 4 * kVarint + wish.expression.size();
+  if (progress.standing != Standing::kCounts) members += 3;
   size_t lines = 2 * kVarint;
   for (const SavedLine& line : progress.lines) lines += (3 + line.offsets.size()) * kVarint;
   return members + 2 + 2 * sizeof(uint32_t) + progress.group.size() + progress.instance.size() + sizeof(int64_t) + 8 * kVarint +

@@ -51,6 +51,9 @@ struct SavedLine {
   friend bool operator==(const SavedLine&, const SavedLine&) = default;
 };
 
+// Whether the place of a broadcast client counts for the start of new clients (broker/groups/succession.h).
+enum class Standing : uint8_t { kCounts = 0, kSucceeded = 1, kLeftBehind = 2 };
+
 // How far one group is in one queue. Everything below `cursor` is done; above it: `acked` is done, `in_flight` is out,
 // the rest has never been delivered.
 //
@@ -70,6 +73,7 @@ struct QueueProgress {
   uint64_t sequence = 0;              // the shard raises it with every copy it writes: of two copies the higher one is newer
   std::string instance;               // broadcast only: the client id whose progress it is
   absl::Time seen;                    // broadcast only: when that client was last there
+  Standing standing = Standing::kCounts;  // broadcast only; stored only beside `counts`, in the first queue
 
   // A queue with much in flight is not written whole each time. Not 0: this says only what became of some offsets since the copy of that
   // sequence: `acked` is done now, `in_flight` is out, `open` neither.

@@ -83,6 +83,15 @@ TEST(ProgressTest, TheGenerationIsATaggedFieldBesideTheCounts) {
   EXPECT_EQ(DecodeProgress(Encode(progress)).value(), progress);
 }
 
+TEST(ProgressTest, TheStandingOfABroadcastClientIsATaggedFieldBesideTheCounts) {
+  QueueProgress progress = SomeOrderedProgress();
+  progress.counts.emplace();
+  progress.standing = Standing::kLeftBehind;
+
+  EXPECT_TRUE(absl::BytesToHexString(Encode(progress)).ends_with("c007" "02"));
+  EXPECT_EQ(DecodeProgress(Encode(progress)).value(), progress);
+}
+
 TEST(ProgressTest, WhichMessagesHaveFailedIsATaggedFieldBesideTheCounts) {
   QueueProgress progress{.group = "g", .topic_id = 7};
   for (int64_t offset = 0; offset < 20; ++offset) progress.in_flight.push_back({.offset = offset, .attempt = 1, .failed = offset == 1 || offset == 15});

@@ -201,7 +201,7 @@ def _(context):
     until(lambda: rows(added, "lag", "stopped") == [3] and rows(added, "lag") == [3, 3], 20, "they have their places")
 
     same(count_received(added), 3, "gRPC")
-    for group, client, start in (("g", "classic", 2), ("stopped", "classic", 2), ("g", "new", 5), ("new", "new", 5)):
+    for group, client, start in (("g", "classic", 2), ("stopped", "classic", 2), ("g", "new", 2), ("new", "new", 5)):
         same(Consumer(added, group, ["t"], client).heartbeat().take("t"), start, f"{client} of {group}")
 
 

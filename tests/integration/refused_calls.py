@@ -294,8 +294,8 @@ def _(context):
         second = Consumer(server, "caches", ["prices"], "host@2")
 
         same(second.take("prices"), None, "before its heartbeat")
-        same(second.heartbeat().take("prices"), None, "while it may be the successor of the first")
         same(second.pull("prices", 0).code, SYSTEM_BUSY)
+        same(second.heartbeat().take("prices"), 0, "where the first one stands")
 
         same(counted_refusals(server), [])
 

@@ -54,16 +54,14 @@ inline constexpr int64_t kReconnectsMs = 155'000;
 inline constexpr int64_t kFilterMemoryMs = 120'000;
 // The time at which a client of a broadcast group was last there is stored so often.
 inline constexpr int64_t kSeenIsStoredMs = 60'000;
-// The broadcast clients of a host start again within this time, and so does a server.
-inline constexpr int64_t kRestartMs = 600'000;
-// The place of a broadcast client is kept for so long, and so is a subscription to an idle channel.
+// A subscription to an idle channel is kept for so long, and a vacant place in a broadcast group counts for newcomers.
 inline constexpr int64_t kKeptMs = 86'400'000;
 
 // One lost heartbeat must not end a client.
 static_assert(kSilenceMs > 2 * kHeartbeatMs && kSlowSilenceMs > 2 * kSlowHeartbeatMs);
 static_assert(kMemberSilenceMs > kSlowSilenceMs);
 static_assert(kNextCallMs > kSlowHeartbeatMs + kMomentMs && kNextCallMs > kLongestPollMs + kMomentMs);
-static_assert(kReconnectsMs > kLongestBackoffMs + kHeartbeatMs && kRestartMs > kReconnectsMs);
+static_assert(kReconnectsMs > kLongestBackoffMs + kHeartbeatMs);
 static_assert(kFindsTopicsMs > kLooksForTopicsMs);
 // The next list of channels must count.
 static_assert(kLongestCallMs < kSlowHeartbeatMs);

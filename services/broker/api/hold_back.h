@@ -12,7 +12,7 @@ enum class HoldBack : uint8_t {
 
   // These hold back every receive of the group in one topic.
   kSuspended = 1,
-  kPredecessor = 2,   // A client of a broadcast group waits to learn whether the one before it on its host lives.
+  kPredecessor = 2,   // Only brokers up to 0.4.0 report it: a new client of a broadcast group waits.
   kStart = 3,         // An ordered group waits until the offset service has said where it starts.
   kEarlierShard = 4,  // An ordered group has not finished what lies on the shards that the topic has left.
   kGroupQuota = 5,

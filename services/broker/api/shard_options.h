@@ -61,7 +61,7 @@ struct ShardOptions {
   absl::Duration give_back_delay = absl::Seconds(1);     // what a gone client held is visible again after this
   size_t max_client_bytes = 64 << 20;                    // of memory for what is known of all clients
   int64_t max_broadcast_clients = 1000;                  // of one broadcast group, those included that are gone
-  absl::Duration broadcast_retention = absl::Milliseconds(times::kKeptMs);  // how long progress is kept of one that is gone
+  absl::Duration broadcast_retention = absl::Milliseconds(times::kKeptMs);  // how long others read without one before newcomers pass its place
 
   // Progress. 0: an acknowledgement is answered when it is durable.
   absl::Duration progress_flush_interval = absl::Milliseconds(100);

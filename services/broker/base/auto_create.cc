@@ -71,7 +71,6 @@ void AutoCreate::Watch() {
   // All deletions: this shard may have newer definitions from a time in which the authority had lost them.
   watch_ = context_.env.definitions.WatchDefinitions(
       0, context_.OnShardRepeatedly<index::DefinitionEvent>([this](index::DefinitionEvent event) {
-        context_.deletions_heard_to = std::max(context_.deletions_heard_to, event.topic.version);  // they come in this order
         OnEvent(std::move(event));
       }));
 }
@@ -293,7 +292,6 @@ void AutoCreate::AnswerGroup(const std::string& name, const absl::Status& status
 
 void AutoCreate::OnEvent(index::DefinitionEvent event) {
   if (watch_ == nullptr) return;  // an event of before Stop()
-  if (event.topic.deleted && event.topic.deleted->group_id == 0) NoteDeletion(event.topic.deleted->name, event.topic.deleted->time);
   names_.Follow(std::move(event), [this](const absl::StatusOr<index::DefinitionEvent*>& named) {
     if (!named.ok()) return WatchAgainIfRefused()(AppendError(named.status()));
     if (*named != nullptr) OnNamedEvent(std::move(**named));
@@ -320,7 +318,6 @@ void AutoCreate::OnNamedEvent(index::DefinitionEvent event) {
       Topic* const known = context_.state.FindTopic(event.topic.name);
       const bool is_news = known == nullptr || known->definition.version < event.topic.version;
       if (is_news && !HeldHere(event.topic)) NoteElsewhere(event.topic);
-      if (known != nullptr && index::Succeeds(known->definition, event.topic)) NoteDeletion(event.topic.name, known->definition.created);  // which the authority has lost
       if (known != nullptr && !known->deleting && compare_ != nullptr && compare_(*known, event.topic)) return;
       if (is_news && HeldHere(event.topic)) Copy(std::move(event.topic), WatchAgainIfRefused());
       return;
@@ -385,7 +382,6 @@ void AutoCreate::Log(const index::SubscriptionDefinition& subscription, absl::An
 
 // From here on nothing is appended to the topic, so that its last message stands before its deletion in the log.
 void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
-  NoteDeletion(gone.name, index::TimeOfVersion(gone.version));
   Topic* topic = context_.state.FindTopic(gone.name);
   // By its name, too: the authority may have lost this one, made it again, and deleted that.
   const bool known = topic != nullptr && (topic->definition.topic_id == gone.topic_id || topic->definition.version < gone.version);
@@ -408,14 +404,6 @@ void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
     FULMAR_LOG(kInfo, "topic_deleted_here", {{"shard", context_.options.name}, {"topic", gone.name}, {"messages", topic->messages()}});
   }
   AppendDeletion(log::RecordType::kTopicDeleted, EncodeTopicDeleted({known ? topic->definition.topic_id : gone.topic_id, gone.version, gone.name}));
-}
-
-void AutoCreate::NoteDeletion(const std::string& topic, absl::Time deleted) {
-  constexpr size_t kMostNames = 4096;
-  if (index::IsHiddenName(topic) || deleted < context_.env.clock.Now() - context_.options.broadcast_retention) return;
-  auto& names = context_.deleted_lately;
-  names.emplace_back(topic, deleted);
-  if (names.size() > kMostNames) names.pop_front();
 }
 
 // The authority does not say it twice: what the log refuses is repeated as long as this replica leads. The next leader hears of every

@@ -113,7 +113,6 @@ class AutoCreate {
   void OnTopicArrived(const std::string& name);
   // For the copy of what the watch has told. The authority tells it again only to a new watch.
   absl::AnyInvocable<void(absl::Status) &&> WatchAgainIfRefused();
-  void NoteDeletion(const std::string& topic, absl::Time deleted);
   void AppendDeletion(log::RecordType type, const std::string& body);
   void Log(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done);
   void RaiseFormat(uint32_t version);

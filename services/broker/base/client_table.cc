@@ -213,14 +213,12 @@ bool ClientTable::Connected(std::string_view client_id) const {
   return connected;
 }
 
-ClientTable::Life ClientTable::LifeSince(std::string_view client_id, int64_t since_ms, int64_t now_ms) const {
-  Life life = Life::kEnded;
+std::optional<int64_t> ClientTable::SpokeMs(std::string_view client_id) const {
+  std::optional<int64_t> spoke_ms;
   ForEachWithId(client_id, [&](const Client& client) {
-    if (client.streams == 0) return;
-    if (client.spoke_ms > since_ms) life = Life::kShown;
-    if (now_ms - client.spoke_ms < (client.slow ? slow_silence_ms_ : silence_ms_)) life = std::max(life, Life::kUnknown);
+    if (client.presence == Presence::kHere) spoke_ms = std::max(spoke_ms.value_or(kNeverMs), client.spoke_ms);
   });
-  return life;
+  return spoke_ms;
 }
 
 int64_t ClientTable::GoneAt(const Client& client) const {

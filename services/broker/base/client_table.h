@@ -40,7 +40,7 @@ enum class Presence : uint8_t { kHere, kHungUp, kLeft, kVanished };
 // - Its locks end at once if it has left, and else after kLockMs.
 // - Its channels end if it has left. Else they stay in the lag until a client subscribes that is there after it has vanished, or until an
 //   operator ends them. Idle ones end after kKeptMs.
-// - Its place in a broadcast group waits for a successor for kKeptMs. It stays in the lag while no other client reads the topic.
+// - Its place in a broadcast group waits for it or for a successor (BroadcastStarts). It stays in the lag while no other client reads the topic.
 //
 // Whatever is removed while it is in the lag counts as a loss.
 //
@@ -126,9 +126,8 @@ class ClientTable {
   bool Alive(std::string_view client_id) const;
   // It has a stream open: sooner known to be untrue than Alive(), but not true of every living client.
   bool Connected(std::string_view client_id) const;
-  // A machine that dies closes no connection. kUnknown: it is connected, but has said nothing after `since_ms`.
-  enum class Life : uint8_t { kEnded, kUnknown, kShown };
-  Life LifeSince(std::string_view client_id, int64_t since_ms, int64_t now_ms) const;
+  // When it last said something itself; nothing if it has hung up or is gone. A machine that dies closes no connection, so only this shows that it lives.
+  std::optional<int64_t> SpokeMs(std::string_view client_id) const;
   std::vector<std::string> MembersOf(std::string_view group) const;
   // Their numbers, ascending.
   std::vector<uint64_t> NumbersOf(std::string_view group) const;

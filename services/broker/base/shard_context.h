@@ -2,7 +2,6 @@
 #define FULMAR_BROKER_SHARD_CONTEXT_H_
 
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <memory>
 #include <string>
@@ -12,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/broker/base/disk_claims.h"
+#include "services/broker/base/idle_counters.h"
 #include "services/broker/base/lifetime.h"
 #include "services/broker/base/quotas.h"
 #include "services/broker/base/serials.h"
@@ -64,10 +64,7 @@ struct ShardContext : private Lifetime {
   absl::Status imbalance;  // the first balance that did not add up under this leader
   // Topics that have just come to this shard or begun to leave it, by id. Until then, members of their groups may be on their way here.
   std::map<uint32_t, int64_t> members_come_until_ms;
-  // The latest deletions of topics on any shard: name and time.
-  std::deque<std::pair<std::string, absl::Time>> deleted_lately;
-  // This replica has heard of all deletions up to this version of the definitions.
-  uint64_t deletions_heard_to = 0;
+  IdleCounters idle_counters;  // of channels, as far as this replica has carried them
   void AddConflict(const std::string& topic, const absl::Status& why) {
     if (!conflicts.emplace(topic, why.message()).second) return;
     FULMAR_LOG(kError, "topic_refused", {{"shard", options.name}, {"topic", topic}, {"why", why}});

@@ -18,11 +18,8 @@ HoldBacks::Verdict HoldBacks::Why(const Call& call) const {
   const Subscription* const place = call.subscription;
   const bool is_receive = call.kind == Kind::kReceive;
   if (call.group.suspended) return {HoldBack::kSuspended};
-  // A member that reads by offset can go back, and MemberQueues lends it no queue while its start is in doubt.
-  if (is_receive || call.kind == Kind::kReport) {
-    if (place->start_is_in_doubt()) return {HoldBack::kPredecessor};
-    if (place->start_wait.is_waiting()) return {HoldBack::kStart};
-  }
+  // A member that reads by offset can go back.
+  if ((is_receive || call.kind == Kind::kReport) && place->start_wait.is_waiting()) return {HoldBack::kStart};
   const auto reader = is_receive ? TopicMoves::Reader::kReceiver : TopicMoves::Reader::kListenerInOrder;
   if ((is_receive || call.kind == Kind::kPullInOrder) && !moves_.MayDeliver(*place, reader))
     return {HoldBack::kEarlierShard, is_receive ? 0 : kLookAgainMs};

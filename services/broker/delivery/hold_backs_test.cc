@@ -33,10 +33,6 @@ class HoldBacksTest : public testing::Test, protected MembersWorld {
   std::vector<Delivered> Some(const ReceiveCommand& command = {}) {
     return Receive("t", "g", command).value_or(std::vector<Delivered>());
   }
-  void Connect(const std::string& id) {
-    shard->ClientStream({.client_id = id}, 1);
-    Some({.client = {.client_id = id}});
-  }
   void Park() {
     shard->Receive(MakeReceive("t", "g", {.wait = absl::Seconds(20)}),
                    [this](const auto& answer) { was_served = answer.ok(); });
@@ -68,37 +64,6 @@ TEST_F(HoldBacksTest, ASuspensionIsReportedUntilItEnds) {
 
   EXPECT_THAT(ReportedLater(), IsEmpty());
   EXPECT_TRUE(was_served);
-}
-
-TEST_F(HoldBacksTest, ABroadcastClientWaitsForASilentOneOfItsHost) {
-  definitions.groups["g"].mode = index::ConsumeMode::kBroadcast;
-  Start();
-  Connect("host@1");
-  Put({"a1"});
-  Connect("host@2");
-  Put({"a2"});
-  ASSERT_THAT(Some({.client = {.client_id = "host@2"}}), IsEmpty());
-  EXPECT_THAT(Reported(), ElementsAre(HoldBack::kPredecessor));
-
-  scheduler.RunFor(absl::Seconds(1));
-  Beat("host@1");
-
-  EXPECT_THAT(ReportedLater(), IsEmpty());
-}
-
-// Method: the clients have the same lag, and each of three hosts in turn has the one that waits.
-TEST_F(HoldBacksTest, TheWaitOfEveryBroadcastClientIsReported) {
-  definitions.groups["g"].mode = index::ConsumeMode::kBroadcast;
-  Start();
-  for (const char* const id : {"a@1", "b@1", "c@1"}) Connect(id);
-  Put({"a1"});
-  for (const std::string host : {"a", "b", "c"}) {
-    Connect(host + "@2");
-    EXPECT_THAT(Reported(), ElementsAre(HoldBack::kPredecessor)) << host;
-    scheduler.RunFor(absl::Seconds(1));
-    Beat(host + "@1");
-    ASSERT_THAT(ReportedLater(), IsEmpty());
-  }
 }
 
 TEST_F(HoldBacksTest, AClientWithoutAStreamIsConnectedWhileItsReceiveWaits) {

@@ -1,65 +1,40 @@
 #include "services/broker/groups/broadcast_starts.h"
 
 #include <algorithm>
-#include <functional>
+#include <optional>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "services/broker/base/attempts.h"
+#include "services/broker/groups/backlog.h"
+#include "services/broker/groups/group_start.h"
 #include "services/broker/groups/removed_messages.h"
 #include "services/common/base/status.h"
 
 namespace fulmar::broker {
 namespace {
 
-// A new leader knows only roughly when a client was last seen.
-constexpr int64_t kEndedTogetherMs = times::kRestartMs + times::kSeenIsStoredMs;
-
-bool IsYoung(const ShardContext& context, const index::TopicDefinition& topic) {
-  return context.env.clock.Now() - topic.created < absl::Milliseconds(times::kRestartMs);
-}
-
-// Any client may have read the earlier topic, on another shard or under another leader. Until the deletions before a
-// topic have arrived, it may be one that was created again.
-bool WasJustCreatedAgain(const ShardContext& context, const index::TopicDefinition& topic) {
-  const auto is_of_its_name = [&](const auto& deletion) {
-    return deletion.first == topic.name && topic.created - deletion.second < context.options.broadcast_retention;
-  };
-  return IsYoung(context, topic) &&
-         (context.deletions_heard_to < topic.version || std::ranges::any_of(context.deleted_lately, is_of_its_name));
-}
-
-// Only the offset service remembers a deletion from before this leader, and it may have been restored since.
-bool MayHaveBeenCreatedAgain(const ShardContext& context, const index::TopicDefinition& topic) {
-  return IsYoung(context, topic) && topic.created < context.leads_since;
-}
-
-bool HasUnfinished(const Subscription* place) {
-  return std::ranges::any_of(place->queues(),
-                             [](const auto& queue) { return queue->progress.cursor() < queue->queue.counters.next; });
-}
-
-// Keeps those that have ended together with the last one, which comes first.
-void KeepLastCohort(std::vector<Subscription*>& gone) {
-  const auto seen_ms = [](const Subscription* place) { return place->instance->seen_ms; };
-  std::ranges::stable_sort(gone, std::greater(), seen_ms);
-  while (!gone.empty() && seen_ms(gone.front()) - seen_ms(gone.back()) > kEndedTogetherMs) gone.pop_back();
-}
-
-// What is out at a single predecessor is open for its successor.
-index::QueueProgress InheritedFrom(const std::vector<GroupQueue*>& places, absl::Duration wall_minus_steady) {
+// Returns the progress that begins no later than `limit`, and keeps the attempts of the predecessor's open messages.
+// Without those, a message that kills its consumer would kill one successor after the other for ever.
+index::QueueProgress InheritedFrom(const GroupQueue& predecessor, int64_t limit, absl::Duration wall_minus_steady) {
   index::QueueProgress progress;
-  if (places.size() > 1) {
-    progress.cursor = std::ranges::min(places, {}, &GroupQueue::cursor)->cursor();
-    return progress;
-  }
-  places.front()->Save(wall_minus_steady, progress);
+  predecessor.Save(wall_minus_steady, progress);
   for (index::InFlight& message : progress.in_flight) {
     if (message.acknowledged) continue;
     message.invisible_until = absl::InfinitePast();
     message.auto_renew = false;
     message.waiting_retry = true;
     message.batch = 0;
+  }
+  const std::vector<index::InFlight> flights = progress.in_flight;
+  index::CutAt(limit, progress);
+  for (const index::InFlight& message : flights) {
+    if (message.offset < limit || message.acknowledged) continue;
+    // Ordered progress has flights only below its cursor, where every other message would count as done.
+    if (progress.ordered && message.offset != progress.cursor) break;
+    if (progress.ordered) ++progress.cursor;
+    progress.in_flight.push_back(message);
   }
   return progress;
 }
@@ -79,6 +54,17 @@ void InheritBlame(const GroupQueue& predecessor, const index::QueueProgress& inh
   }
 }
 
+// A place that no newcomer needs ends when its messages go, by the retention or because the topic leaves the shard.
+// One that nobody has succeeded outlasts the retention, because its client may come for the messages that are left.
+bool HasEnded(const Subscription& place, const std::string& shard) {
+  if (place.instance->here || place.succession->counts()) return false;
+  if (index::FindClosed(place.topic->definition, shard) != nullptr) return true;
+  const auto is_at_oldest = [](const auto& own) { return own->progress.cursor() <= own->queue.counters.min; };
+  const auto was_cut = [](const auto& own) { return own->queue.counters.min > 0; };
+  return place.succession->standing() == index::Standing::kSucceeded &&
+         std::ranges::all_of(place.queues(), is_at_oldest) && std::ranges::any_of(place.queues(), was_cut);
+}
+
 }  // namespace
 
 void BroadcastStarts::EnterConnectedClients(const std::string& group) {
@@ -93,173 +79,167 @@ void BroadcastStarts::EnterConnectedClients(const std::string& group) {
 
 absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic, const ClientRef& client,
                                                      Consumers::Subscribes when) {
-  const int64_t now_ms = context_.NowMs();
   const std::string& name = group.definition.name;
-  Subscription* const known =
-      consumers_.Find(name, topic.definition.topic_id, BroadcastInstances::IdOf(client.client_id));
-  // The stream of a dead client goes on asking.
-  if (known != nullptr && client.by_stream &&
-      clients_.LifeSince(client.client_id, now_ms, now_ms) == ClientTable::Life::kEnded)
-    return &consumers_.Ensure(group, topic, known->instance, when);
+  const uint32_t topic_id = topic.definition.topic_id;
   FULMAR_ASSIGN_OR_RETURN(BroadcastInstances::Instance* const instance,
-                          instances_.Enter(name, client.client_id, now_ms));
+                          instances_.Enter(name, client.client_id, context_.NowMs()));
+  const bool is_known = consumers_.Find(name, topic_id, instance->id) != nullptr;
   Subscription& own = consumers_.Ensure(group, topic, instance, when);
-  own.succession->LeaveCohort();
-  if (known != nullptr) return &own;
-  own.succession->Begin(now_ms);
-  const bool has_read_it = instance->deleted_topics.erase(own.topic_name()) > 0;
-  if (!has_read_it) ChoosePredecessors(own);
-  // A silent predecessor may turn out to live, and the client then begins at its own start.
-  const bool has_predecessors = !own.succession->predecessors().empty();
-  const bool from_oldest =
-      has_read_it || WasJustCreatedAgain(context_, topic.definition) ||
-      (!has_predecessors && (HasHostReadDeletedTopic(own) || MayHaveBeenCreatedAgain(context_, topic.definition)));
-  if (from_oldest) {
-    for (const auto& queue : own.queues()) queue->own_start_ = queue->queue.counters.min;
+  own.succession->NoteReturn();
+  if (is_known) return &own;
+
+  own.succession->came_ms_ = context_.NowMs();
+  const Places others = PlacesBeside(own);
+  // A client that has read the deleted topic is no newcomer, and leaves the vacant places to those who are.
+  const Subscription* const taken =
+      instance->deleted_topics.contains(own.topic_name()) ? nullptr : TakeVacantPlace(others);
+  const absl::Time since = FollowsReaderOfDeletedTopic(own, taken) ? absl::InfinitePast() : absl::InfiniteFuture();
+  if (!others.empty()) {
+    GoBack(own, PossiblePredecessors(others, taken), taken, since);
+    ReleaseTakenPlaces(others);
+  } else if (Subscription* const shared = consumers_.Find(name, topic_id)) {  // from before its change of mode
+    GoBack(own, {shared}, nullptr, since);
+  } else {
+    const uint64_t generation = context_.state.subscriptions().GenerationOf(group.definition, topic_id);
+    GoBack(own, {}, nullptr, std::min(since, index::TimeOfVersion(generation)));
   }
-  if (from_oldest || has_predecessors) BeginAgain(own);
   return &own;
 }
 
-bool BroadcastStarts::HasHostReadDeletedTopic(const Subscription& own) {
-  bool has_taken = false, has_read = false;
-  instances_.ForEachOf(own.group_key, [&](BroadcastInstances::Instance& other) {
-    if (has_taken || !other.deleted_topics.contains(own.topic_name())) return;
-    if (!BroadcastInstances::IsSameHost(other.client_id, own.instance->client_id)) return;
-    has_read = true;
-    // One that seems connected may still come for the topic itself.
-    has_taken = !clients_.Connected(other.client_id) && other.deleted_topics.erase(own.topic_name()) > 0;
-  });
-  return has_read;
+void BroadcastStarts::BeginReaderElsewhere(Subscription& own) {
+  const auto has_passed_some = [](const auto& queue) { return queue->progress.cursor() > queue->queue.counters.min; };
+  if (std::ranges::any_of(own.queues(), has_passed_some))
+    GoBack(own, PossiblePredecessors(PlacesBeside(own), nullptr), nullptr, absl::InfiniteFuture());
 }
 
-std::vector<Subscription*> BroadcastStarts::PlacesOfHost(const std::string& group, uint32_t topic_id,
-                                                         std::string_view client_id) {
-  std::vector<Subscription*> places;
-  instances_.ForEachOf(group, [&](const BroadcastInstances::Instance& other) {
-    if (!BroadcastInstances::IsSameHost(other.client_id, client_id)) return;
-    if (Subscription* const place = consumers_.Find(group, topic_id, other.id)) places.push_back(place);
+BroadcastStarts::Places BroadcastStarts::PlacesBeside(const Subscription& own) {
+  Places places;
+  instances_.ForEachOf(own.group_key, [&](const BroadcastInstances::Instance& other) {
+    Subscription* const place = consumers_.Find(own.group_key, own.topic_id, other.id);
+    if (place != nullptr && place != &own) places.push_back(place);
   });
   return places;
 }
 
-bool BroadcastStarts::MayInheritBacklog(const Group& group, const Topic& topic, std::string_view client_id,
-                                        const std::vector<int64_t>& arrival) {
-  const auto is_behind = [&arrival](const auto& queue) {
-    return queue->number < std::ssize(arrival) &&
-           queue->progress.cursor() < arrival[static_cast<size_t>(queue->number)];
-  };
-  const auto has_backlog = [&](const Subscription* place) {
-    return !clients_.Connected(place->client_id()) && !place->succession->is_succeeded() &&
-           std::ranges::any_of(place->queues(), is_behind);
-  };
-  return std::ranges::any_of(PlacesOfHost(group.definition.name, topic.definition.topic_id, client_id), has_backlog);
+// The client that has stopped last is the most likely predecessor, and older places are left to expire.
+Subscription* BroadcastStarts::TakeVacantPlace(const Places& places) {
+  const auto recency = [](const Subscription* place) { return std::pair(place->instance->seen_ms, place->id); };
+  Subscription* last = nullptr;
+  for (Subscription* const place : places) {
+    if (!place->succession->counts() || place->succession->taken_ms_ || clients_.SpokeMs(place->client_id())) continue;
+    if (last == nullptr || recency(last) < recency(place)) last = place;
+  }
+  if (last != nullptr) last->succession->taken_ms_ = context_.NowMs();
+  return last;
 }
 
-void BroadcastStarts::ChoosePredecessors(Subscription& own) {
-  Succession& succession = *own.succession;
-  const int64_t now_ms = context_.NowMs();
-  std::vector<Subscription*> gone, silent, taken;
-  bool has_neighbour = false;
-  for (Subscription* const place : PlacesOfHost(own.group_key, own.topic_id, own.client_id())) {
-    if (place == &own) continue;
-    const auto life = clients_.LifeSince(place->instance->client_id, succession.since_ms(), now_ms);
-    if (life == ClientTable::Life::kShown || place->id > own.id) {
-      has_neighbour = true;
-    } else if (!place->succession->is_succeeded()) {
-      (life == ClientTable::Life::kEnded ? gone : silent).push_back(place);
-    } else if (succession.since_ms() - place->instance->seen_ms <= kEndedTogetherMs && HasUnfinished(place)) {
-      taken.push_back(place);
-    }
-  }
-  // The only client of a host has had no other place than the last one.
-  if (!has_neighbour && silent.empty() && gone.size() <= 1) taken.clear();
-  KeepLastCohort(gone);
-  // Idle ones may belong to the same cohort, so a doubt lasts until they have shown what they are, too.
-  const bool has_backlog =
-      !taken.empty() || std::ranges::any_of(silent, HasUnfinished) || std::ranges::any_of(gone, HasUnfinished);
-  const bool is_in_doubt = !silent.empty() && (succession.is_in_doubt() || has_backlog);
-  std::vector<uint64_t> predecessors;
-  std::vector<Succession*> cohort;
-  for (const Subscription* const place : gone) {
-    predecessors.push_back(place->id);
-    cohort.push_back(place->succession.get());
-  }
-  for (const Subscription* const place : taken) predecessors.push_back(place->id);
-  if (is_in_doubt) {
-    for (const Subscription* const place : silent) predecessors.push_back(place->id);
-  } else if (!cohort.empty()) {
-    Succession::TakePlace(cohort, own.id);
-  }
-  succession.Follow(std::move(predecessors), is_in_doubt);
+bool BroadcastStarts::FollowsReaderOfDeletedTopic(const Subscription& own, const Subscription* taken) {
+  const std::string& topic = own.topic_name();
+  if (own.instance->deleted_topics.erase(topic) > 0) return true;
+  // Such a reader has a vacant place at the topic's beginning, which is left behind like any other.
+  if (context_.env.clock.Now() - own.topic->definition.created > context_.options.broadcast_retention) return false;
+  bool has_taken = taken != nullptr, is_missing = false;
+  instances_.ForEachOf(own.group_key, [&](BroadcastInstances::Instance& other) {
+    if (!other.deleted_topics.contains(topic) || consumers_.Find(own.group_key, own.topic_id, other.id) != nullptr)
+      return;
+    is_missing = true;
+    if (!has_taken && !clients_.SpokeMs(other.client_id)) has_taken = other.deleted_topics.erase(topic) > 0;
+  });
+  return is_missing;
 }
 
-void BroadcastStarts::BeginAgain(Subscription& own) {
+BroadcastStarts::Places BroadcastStarts::PossiblePredecessors(Places places, const Subscription* taken) const {
+  const auto is_possible = [&](const Subscription* place) {
+    if (place->succession->counts() || clients_.SpokeMs(place->client_id())) return true;
+    // A newcomer that finds no vacant place may be the true successor, whose place an additional client has taken.
+    return taken == nullptr && place->succession->standing() == index::Standing::kSucceeded &&
+           absl::Milliseconds(context_.NowMs() - place->instance->seen_ms) < context_.options.broadcast_retention;
+  };
+  std::erase_if(places, [&](const Subscription* place) { return place == taken || !is_possible(place); });
+  return places;
+}
+
+void BroadcastStarts::GoBack(Subscription& own, const Places& others, const Subscription* taken, absl::Time since) {
   consumers_.BeginAgain(own, [&](SubscribedQueue& queue) {
-    std::vector<GroupQueue*> places;
-    for (const uint64_t predecessor : own.succession->predecessors()) {
-      const Subscription* const before = consumers_.Find(predecessor);
-      SubscribedQueue* const theirs = before == nullptr ? nullptr : before->queues().Find(queue.number);
-      if (theirs != nullptr) places.push_back(&theirs->progress);
-    }
-    if (!places.empty()) {
-      index::QueueProgress inherited = InheritedFrom(places, context_.WallMinusSteady());
-      // The stream of a dead predecessor goes on taking messages, or passing over them.
-      index::CutAt(queue.own_start_, inherited);
-      consumers_.Restore(queue, inherited);
-      InheritBlame(*places.front(), inherited, own.group->definition.retry, queue.progress);
-    }
-    if (const uint64_t lost = PassRemovedMessages(queue); lost > 0 && !own.start_is_in_doubt())
-      context_.observer().OnLost(own.topic_name(), own.group_name(), lost);
+    const int64_t own_start = queue.progress.cursor();
+    if (own_start <= queue.queue.counters.min) return false;
+    int64_t limit = own_start;
+    if (since != absl::InfiniteFuture()) limit = std::min(limit, StartOf(context_, since, queue.queue));
+    for (const Subscription* const place : others)
+      limit = std::min(limit, CursorIn(*place, static_cast<size_t>(queue.number)));
+    const SubscribedQueue* const theirs = QueueIn(taken, queue.number);
+    index::QueueProgress progress;
+    progress.cursor = limit;
+    if (theirs != nullptr) progress = InheritedFrom(theirs->progress, limit, context_.WallMinusSteady());
+    if (index::LowestOpen(progress) >= own_start && progress.in_flight.empty()) return false;
+
+    ++queue.queue.rewinds;
+    consumers_.Restore(queue, progress);
+    if (theirs != nullptr) InheritBlame(theirs->progress, progress, own.group->definition.retry, queue.progress);
+    PassRemovedMessages(queue);
+    return true;
   });
 }
 
-void BroadcastStarts::Decide(absl::FunctionRef<void(SubscribedQueue&)> moved,
-                             absl::FunctionRef<void(Subscription&)> decided) {
-  const auto decide = [&](Subscription& own) {
-    if (!own.start_is_in_doubt()) return;
-    const std::vector<uint64_t> before = own.succession->predecessors();
-    ChoosePredecessors(own);
-    if (own.succession->predecessors() != before) {
-      BeginAgain(own);
-      for (const auto& queue : own.queues()) moved(*queue);
+void BroadcastStarts::NoteAbsences(const Places& places) {
+  const int64_t now_ms = context_.NowMs();
+  int64_t last_seen_ms = INT64_MIN;
+  for (const Subscription* const place : places)
+    last_seen_ms = std::max(last_seen_ms, place->instance->here ? INT64_MAX : place->instance->seen_ms);
+  for (const Subscription* const place : places) {
+    Succession& succession = *place->succession;
+    succession.was_among_last_ = place->instance->seen_ms + times::kSeenIsStoredMs >= last_seen_ms;
+    if (place->instance->here) {
+      const std::optional<int64_t> spoke_ms = clients_.SpokeMs(place->client_id());
+      if (spoke_ms && spoke_ms > succession.taken_ms_) succession.NoteReturn();
+    } else if (last_seen_ms == INT64_MAX && succession.counts()) {
+      if (!succession.missed_since_ms_) succession.missed_since_ms_ = now_ms;
+      if (absl::Milliseconds(now_ms - *succession.missed_since_ms_) >= context_.options.broadcast_retention)
+        succession.Set(index::Standing::kLeftBehind);
     }
-    if (!own.start_is_in_doubt()) decided(own);
+  }
+}
+
+void BroadcastStarts::ReleaseTakenPlaces(const Places& places) {
+  std::optional<int64_t> last_taken_ms;
+  for (const Subscription* const place : places) {
+    if (place->succession->counts()) last_taken_ms = std::max(last_taken_ms, place->succession->taken_ms_);
+  }
+  if (!last_taken_ms) return;
+  // The newcomer may continue a client that has said nothing since, and then the taken place is still vacant.
+  const auto may_be_missing = [&](const Subscription* place) {
+    const Succession& succession = *place->succession;
+    if (!succession.counts() || succession.taken_ms_) return false;
+    const std::optional<int64_t> spoke_ms = clients_.SpokeMs(place->client_id());
+    return !spoke_ms || (*spoke_ms <= *last_taken_ms && succession.came_ms_ < *last_taken_ms);
   };
-  instances_.ForEach([&](const std::string& group, const BroadcastInstances::Instance& instance) {
-    consumers_.ForEachOfInstance(group, instance.id, decide);
-  });
+  if (std::ranges::any_of(places, may_be_missing)) return;
+  for (const Subscription* const place : places) {
+    if (place->succession->counts() && place->succession->taken_ms_)
+      place->succession->Set(index::Standing::kSucceeded);
+  }
 }
 
-void BroadcastStarts::NoteLastReaders() {
-  absl::btree_map<std::pair<const Group*, uint32_t>, int64_t> last_seen_ms;  // only for looking up
-  std::vector<Subscription*> places;
+std::vector<const Subscription*> BroadcastStarts::Sweep(absl::FunctionRef<void(SubscribedQueue&)> save) {
+  absl::btree_map<std::pair<std::string_view, uint32_t>, Places> by_group_and_topic;
   instances_.ForEach([&](const std::string& group, const BroadcastInstances::Instance& instance) {
     consumers_.ForEachOfInstance(group, instance.id, [&](Subscription& place) {
-      int64_t& last_ms = last_seen_ms.try_emplace({place.group, place.topic_id}, INT64_MIN).first->second;
-      last_ms = std::max(last_ms, instance.here ? INT64_MAX : instance.seen_ms);
-      places.push_back(&place);
+      by_group_and_topic[{place.group_key, place.topic_id}].push_back(&place);
     });
   });
-  for (Subscription* const place : places) {
-    place->succession->was_among_last_ =
-        place->instance->seen_ms + times::kSeenIsStoredMs >= last_seen_ms.at({place->group, place->topic_id});
+  std::vector<const Subscription*> ended;
+  for (const auto& [key, places] : by_group_and_topic) {
+    NoteAbsences(places);
+    ReleaseTakenPlaces(places);
+    for (const Subscription* const place : places) {
+      if (HasEnded(*place, context_.options.name)) {
+        ended.push_back(place);
+      } else if (std::exchange(place->succession->is_unsaved_, false) && !place->queues().empty()) {
+        save(place->queues().first());
+      }
+    }
   }
-}
-
-std::vector<const Subscription*> BroadcastStarts::FindSucceeded() {
-  std::vector<const Subscription*> places;
-  instances_.ForEach([&](const std::string& group, BroadcastInstances::Instance& instance) {
-    if (instance.here || context_.NowMs() - instance.seen_ms < BroadcastInstances::kSucceededMs) return;
-    const size_t before = places.size();
-    bool has_other_places = !instance.deleted_topics.empty();
-    consumers_.ForEachOfInstance(group, instance.id, [&](const Subscription& place) {
-      if (place.succession->is_succeeded()) places.push_back(&place);
-      has_other_places = has_other_places || !place.succession->is_succeeded();
-    });
-    if (places.size() > before && !has_other_places) instance.succeeded = true;
-  });
-  return places;
+  return ended;
 }
 
 }  // namespace fulmar::broker

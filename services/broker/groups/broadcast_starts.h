@@ -3,23 +3,22 @@
 
 #include <cstdint>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "services/broker/groups/consumers.h"
 
 namespace fulmar::broker {
 
-// Lets a new client of a broadcast group go on, in each topic, where the clients of its host stood that are gone.
+// Where a client of a broadcast group begins in a topic in which it has no place.
 //
-// Several that have ended together are a cohort. Nothing says which new client continues which, so as many as have
-// ended begin at the oldest of their places. And on a host with several clients, any new one may have taken the place
-// of another, so there a place counts for times::kRestartMs after its end, however many have taken it.
+// Official clients get a new id at each start, so a newcomer may continue any client that is gone, or one that has
+// died and still seems connected. It therefore begins at the earliest of all places that count: those of the connected
+// clients, and those for which no successor has come. Without any place, it begins where the group was created.
 //
-// The client of a machine that has died looks like a second process on its host. If it has unfinished messages, the new
-// client takes its place for now, and gets nothing until the old one speaks or has been silent for too long. So it
-// misses nothing if the leader changes meanwhile, and gets no later message first. An idle one keeps its place:
-// it may be a neighbour that has died just then, whose own successor is still to come.
+// Each newcomer takes one vacant place. Nothing says that it was the right one, so taken places go on counting until
+// none is vacant and every connected client has shown that it lives. They also count for a newcomer that finds no
+// vacant place. After a scale-down no successor ever comes, so all these doubts end after
+// ShardOptions::broadcast_retention. For a vacant place, that time begins when others read the topic without it.
 //
 // Borrows everything. Its state is in Subscription::succession.
 class BroadcastStarts {
@@ -32,25 +31,25 @@ class BroadcastStarts {
   // They have subscribed before the group was made again or became a broadcast group, and a busy one will not say so
   // again.
   void EnterConnectedClients(const std::string& group);
-  // Whether a gone client of the same host has unread messages below `arrival`, which has an offset for each queue.
-  bool MayInheritBacklog(const Group& group, const Topic& topic, std::string_view client_id,
-                         const std::vector<int64_t>& arrival);
-  // Ends the doubts about where new clients begin, as far as their predecessors have shown by now whether they live.
-  // `moved`: its progress must be written anew. `decided`: it can get messages.
-  void Decide(absl::FunctionRef<void(SubscribedQueue&)> moved, absl::FunctionRef<void(Subscription&)> decided);
-  // Notes which places belong to the last readers of a topic that nobody reads now.
-  void NoteLastReaders();
-  // Returns the places that others have taken over for good.
-  std::vector<const Subscription*> FindSucceeded();
+  // For the new place of a client that reads the topic on another shard. It may be gone, so it takes no place.
+  void BeginReaderElsewhere(Subscription& own);
+  // Brings each Succession up to date, and calls `save` for progress that must be written anew. Returns the places
+  // that have ended with their messages.
+  std::vector<const Subscription*> Sweep(absl::FunctionRef<void(SubscribedQueue&)> save);
 
  private:
-  // Whether another client of its host was reading an earlier topic of this name. One that is gone counts only once.
-  bool HasHostReadDeletedTopic(const Subscription& own);
-  // The places in a topic of the clients that have the same host as this one, which may be among them.
-  std::vector<Subscription*> PlacesOfHost(const std::string& group, uint32_t topic_id, std::string_view client_id);
-  void ChoosePredecessors(Subscription& own);
-  // Puts each queue where the predecessors stand, or at its own start.
-  void BeginAgain(Subscription& own);
+  using Places = std::vector<Subscription*>;  // of one group in one topic
+
+  Places PlacesBeside(const Subscription& own);
+  Subscription* TakeVacantPlace(const Places& places);
+  // Whether the newcomer, or a client that it may continue, was reading an earlier topic of this name.
+  bool FollowsReaderOfDeletedTopic(const Subscription& own, const Subscription* taken);
+  // Those whose client the newcomer may continue, besides `taken`.
+  Places PossiblePredecessors(Places places, const Subscription* taken) const;
+  // Moves a new place back to the earliest of `since`, `others` and `taken`. It inherits the attempts of `taken`.
+  void GoBack(Subscription& own, const Places& others, const Subscription* taken, absl::Time since);
+  void NoteAbsences(const Places& places);
+  void ReleaseTakenPlaces(const Places& places);
 
   ShardContext& context_;
   Consumers& consumers_;

@@ -105,7 +105,7 @@ void Consumers::DropOfDeletedTopic(Subscription& reader, Ended& ended) {
   constexpr size_t kMostDeletedTopics = 256, kVisitsPerDrop = 4;
   common::CountVisits(kVisitsPerDrop + reader.queues().size());
   const std::string& name = DeletedTopicOf(reader)->second;
-  if (reader.instance != nullptr && !reader.succession->is_succeeded()) {
+  if (reader.instance != nullptr && reader.succession->standing() != index::Standing::kSucceeded) {
     absl::btree_set<std::string>& deleted = reader.instance->deleted_topics;
     if (deleted.size() == kMostDeletedTopics) deleted.erase(deleted.begin());
     deleted.insert(name);
@@ -158,17 +158,19 @@ Consumers::Ended Consumers::RemoveSubscription(const index::SubscriptionId& id) 
 Consumers::Ended Consumers::SweepInstances(absl::FunctionRef<void(SubscribedQueue&)> save) {
   if (!deleted_topics_.empty()) return {};  // the clients do not know yet which of those they have read
   const int64_t now_ms = context_.NowMs();
-  const auto here = [this](std::string_view group, std::string_view client_id) {
+  const auto is_here = [this](const std::string& group, const BroadcastInstances::Instance& instance) {
     const Group* its_group = context_.state.FindGroup(group);
     return its_group != nullptr && its_group->definition.mode == index::ConsumeMode::kBroadcast &&
-           clients_.Alive(client_id);
+           clients_.Alive(instance.client_id);
+  };
+  const auto has_place = [this](const std::string& group, const BroadcastInstances::Instance& instance) {
+    const auto of_group = groups_.find(group);
+    if (of_group == groups_.end()) return false;
+    const auto any = of_group->second.lower_bound({instance.id, 0});
+    return any != of_group->second.end() && any->first.first == instance.id;
   };
   Ended ended;
-  for (const Subscription* const place : broadcast_starts_->FindSucceeded()) {
-    OfGroup& of_group = groups_.find(place->group_key)->second;
-    Drop(std::move(of_group.extract({place->instance_id(), place->topic_id}).mapped()), ended);
-  }
-  BroadcastInstances::Gone gone = instances_.TakeGone(now_ms, here);
+  BroadcastInstances::Gone gone = instances_.TakeGone(now_ms, is_here, has_place);
   for (auto& [group, instance] : gone) {
     const auto of_group = groups_.find(group);
     if (of_group == groups_.end()) continue;
@@ -182,13 +184,14 @@ Consumers::Ended Consumers::SweepInstances(absl::FunctionRef<void(SubscribedQueu
       it = of_group->second.erase(it);
     }
   }
+  for (const Subscription* const place : broadcast_starts_->Sweep(save)) {
+    OfGroup& of_group = groups_.find(place->group_key)->second;
+    Drop(std::move(of_group.extract({place->instance_id(), place->topic_id}).mapped()), ended);
+  }
   FreeDropped();
-  broadcast_starts_->NoteLastReaders();
-  // By this time, the next leader tells which clients of a host have ended together.
-  const int64_t period_ms =
-      std::min(absl::ToInt64Milliseconds(context_.options.broadcast_retention / 24), times::kSeenIsStoredMs);
+  // By this time, the next leader tells which clients were the last to read a topic.
   instances_.ForEach([&](const std::string& group, BroadcastInstances::Instance& instance) {
-    if (instance.seen_ms - instance.saved_ms < period_ms) return;
+    if (instance.seen_ms - instance.saved_ms < times::kSeenIsStoredMs) return;
     const auto of_group = groups_.find(group);
     if (of_group == groups_.end()) return;
     const auto any = of_group->second.lower_bound({instance.id, 0});

@@ -73,11 +73,9 @@ class SubscribedQueue {
   void Audit() const;
 
  private:
-  friend class BroadcastStarts;
   friend class Consumers;
 
-  int64_t own_start_ = progress.cursor();  // where a client of a broadcast group begins if it has no predecessor
-  int64_t counted_out_ = 0;                // its share of Subscription::out_
+  int64_t counted_out_ = 0;  // its share of Subscription::out_
 };
 
 // The queues in which a subscription has progress, in the order of their numbers.
@@ -159,7 +157,6 @@ class Subscription {
   // Empty unless it is of a broadcast group.
   std::string_view client_id() const { return instance == nullptr ? std::string_view() : instance->client_id; }
   PlaceId place() const { return {group_key, topic_id, std::string(client_id())}; }
-  bool start_is_in_doubt() const { return succession != nullptr && succession->is_in_doubt(); }
   // A group that changes its mode keeps the progress of the other one, in case it is changed back.
   bool in_use() const { return (instance != nullptr) == (group->definition.mode == index::ConsumeMode::kBroadcast); }
 

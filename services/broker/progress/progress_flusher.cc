@@ -188,6 +188,7 @@ void ProgressFlusher::SaveMembers(SubscribedQueue& queue, index::QueueProgress& 
   queue.reset_mark.SaveTo(entry, context_.term, context_.serials);
   Takers& takers = queue.subscription.takers;
   if (queue.queue.id.queue != 0) return;
+  if (entry.counts && queue.subscription.succession != nullptr) entry.standing = queue.subscription.succession->standing();
   if (entry.counts) entry.without_session = takers.WishesHere(Takers::kUntilRevoked);
   // A single filter matters to the next leader if a member with another one is the first to come.
   const Subscription& of = queue.subscription;

@@ -7,21 +7,8 @@
 #include "services/common/base/errors.h"
 
 namespace fulmar::broker {
-namespace {
-
-// "" when the id does not begin with a host, as those of official clients do.
-std::string_view HostOf(std::string_view client_id) {
-  const size_t end = client_id.find('@');
-  return end == std::string_view::npos ? "" : client_id.substr(0, end);
-}
-
-}  // namespace
 
 uint64_t BroadcastInstances::IdOf(std::string_view client_id) { return ClientHash(client_id); }
-
-bool BroadcastInstances::IsSameHost(std::string_view client_id, std::string_view other) {
-  return !HostOf(client_id).empty() && HostOf(client_id) == HostOf(other);
-}
 
 absl::StatusOr<BroadcastInstances::Instance*> BroadcastInstances::Enter(const std::string& group, std::string_view client_id, int64_t now_ms) {
   OfGroup& instances = groups_[group];
@@ -30,7 +17,6 @@ absl::StatusOr<BroadcastInstances::Instance*> BroadcastInstances::Enter(const st
     Instance& instance = *known->second;
     instance.seen_ms = now_ms;
     instance.here = true;
-    instance.succeeded = false;  // it was not gone after all
     return &instance;
   }
   if (client_id.size() > kMaxClientId) {
@@ -45,10 +31,9 @@ absl::StatusOr<BroadcastInstances::Instance*> BroadcastInstances::Enter(const st
 }
 
 BroadcastInstances::Instance* BroadcastInstances::Restore(const std::string& group, std::string_view client_id, int64_t seen_ms, int64_t now_ms) {
-  const int64_t earliest_ms = now_ms - std::max<int64_t>(0, limits_.kept_ms - times::kRestartMs);
   std::unique_ptr<Instance>& instance = groups_[group][IdOf(client_id)];
   if (instance == nullptr) instance = std::make_unique<Instance>(Instance{.id = IdOf(client_id), .client_id = std::string(client_id), .seen_ms = INT64_MIN});
-  instance->seen_ms = std::max(instance->seen_ms, std::clamp(seen_ms, earliest_ms, now_ms));
+  instance->seen_ms = std::max(instance->seen_ms, std::min(seen_ms, now_ms));
   instance->saved_ms = instance->seen_ms;
   return instance.get();
 }
@@ -60,12 +45,12 @@ BroadcastInstances::Instance* BroadcastInstances::Find(std::string_view group, u
   return instance == instances->second.end() ? nullptr : instance->second.get();
 }
 
-BroadcastInstances::Gone BroadcastInstances::TakeGone(int64_t now_ms, absl::FunctionRef<bool(std::string_view, std::string_view)> here) {
+BroadcastInstances::Gone BroadcastInstances::TakeGone(int64_t now_ms, Question is_here, Question has_place) {
   Gone gone;
   for (auto& [group, instances] : groups_) {
     std::vector<std::pair<int64_t, uint64_t>> away;  // the longest gone first
     for (auto& [id, instance] : instances) {
-      instance->here = here(group, instance->client_id);
+      instance->here = is_here(group, *instance);
       if (instance->here) instance->seen_ms = now_ms;
       else away.emplace_back(instance->seen_ms, id);
     }
@@ -75,9 +60,8 @@ BroadcastInstances::Gone BroadcastInstances::TakeGone(int64_t now_ms, absl::Func
     const bool crowded = static_cast<int64_t>(instances.size()) >= limits_.max_per_group;
     for (const auto& [seen_ms, id] : away) {
       const auto instance = instances.find(id);
-      const int64_t kept_ms = instance->second->succeeded ? std::min(kSucceededMs, limits_.kept_ms) : limits_.kept_ms;
       const bool in_the_way = crowded && static_cast<int64_t>(instances.size()) > room;
-      if (now_ms - seen_ms < kept_ms && !in_the_way) continue;
+      if (!in_the_way && (has_place(group, *instance->second) || !instance->second->deleted_topics.empty())) continue;
       gone.emplace_back(group, std::move(*instance->second));
       instances.erase(instance);
     }

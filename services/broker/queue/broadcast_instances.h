@@ -12,19 +12,11 @@
 #include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "services/broker/api/client_times.h"
 
 namespace fulmar::broker {
 
 // Who takes part in the broadcast groups. Every client id is an *instance*, with progress of its own in each topic (Consumers).
-//
-// Official clients make themselves a new id at each start: "host@process@...". Taken literally, a restart would miss what was sent
-// meanwhile, and nobody would ever come back to the progress that is kept. So a new id succeeds an instance of its host that is gone: it
-// goes on where that one stood, topic by topic (BroadcastStarts).
-//
-//   here ──(client is gone)──► gone ──(kept for so long, or succeeded some minutes ago)──► forgotten
-//     ▲                          │
-//     └──(the same id, again)────┘
+// An instance stays while its client is here or it has a place, unless its group needs the room.
 //
 // Pure data. Times are milliseconds of the steady clock.
 class BroadcastInstances {
@@ -37,38 +29,33 @@ class BroadcastInstances {
     int64_t seen_ms = 0;        // when its client was last here
     int64_t saved_ms = 0;       // what of that the progress says that was written
     bool here = false;          // at the last look
-    bool succeeded = false;     // others went on in all its places
     absl::btree_set<std::string> deleted_topics = {};  // that it was reading, and has not read again since
   };
   struct Limits {
     int64_t max_per_group = 1000;  // those gone make room, the longest gone first
-    int64_t kept_ms = times::kKeptMs;  // a gone one's progress
   };
   explicit BroadcastInstances(Limits limits) : limits_(limits) {}
 
   // Names an instance inside its group, in receipt handles too: never changes. 0 for "" alone, which is nobody's.
   static uint64_t IdOf(std::string_view client_id);
-  static bool IsSameHost(std::string_view client_id, std::string_view other);
   static constexpr size_t kMaxClientId = 512;
 
   // The client is here.
   // Errors: TooManyRequests (the group has as many instances as it may), BadRequest (the id is too long).
   absl::StatusOr<Instance*> Enter(const std::string& group, std::string_view client_id, int64_t now_ms);
-  // One that an earlier leader knew; of what several records say the latest counts. It has times::kRestartMs at least to come back.
+  // One that an earlier leader knew; of what several records say the latest counts.
   Instance* Restore(const std::string& group, std::string_view client_id, int64_t seen_ms, int64_t now_ms);
   Instance* Find(std::string_view group, uint64_t id);
 
-  // Looks who is here, and takes out those whose time is over: group and instance.
+  // Looks who is here, and takes out the others that have no place or must make room: group and instance.
   using Gone = std::vector<std::pair<std::string, Instance>>;
-  Gone TakeGone(int64_t now_ms, absl::FunctionRef<bool(std::string_view group, std::string_view client_id)> here);
+  using Question = absl::FunctionRef<bool(const std::string& group, const Instance&)>;
+  Gone TakeGone(int64_t now_ms, Question is_here, Question has_place);
   void RemoveGroup(std::string_view group);
   void Clear() { groups_.clear(); }
 
   void ForEachOf(std::string_view group, absl::FunctionRef<void(Instance&)> visit);
   void ForEach(absl::FunctionRef<void(const std::string& group, Instance&)> visit);
-
-  // Time for it to show that it was not gone after all, or for its true successor to come and be sure.
-  static constexpr int64_t kSucceededMs = times::kRestartMs + 2 * times::kSeenIsStoredMs;
 
  private:
   using OfGroup = absl::btree_map<uint64_t, std::unique_ptr<Instance>>;

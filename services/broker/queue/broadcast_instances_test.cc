@@ -15,7 +15,7 @@ namespace {
 using testing::IsEmpty;
 using testing::SizeIs;
 
-constexpr int64_t kDay = 86'400'000, kMinute = 60'000;
+constexpr int64_t kDay = 86'400'000;
 
 class BroadcastInstancesTest : public testing::Test {
  protected:
@@ -27,42 +27,22 @@ class BroadcastInstancesTest : public testing::Test {
   }
   std::vector<std::string> TakeGone(int64_t now_ms) {
     std::vector<std::string> gone;
-    for (const auto& [group, instance] : instances.TakeGone(now_ms, [this](std::string_view, std::string_view id) { return here.contains(std::string(id)); })) {
+    const auto is_here = [this](const std::string&, const auto& one) { return here.contains(one.client_id); };
+    const auto has_place = [this](const std::string&, const auto& one) { return !without_place.contains(one.client_id); };
+    for (const auto& [group, instance] : instances.TakeGone(now_ms, is_here, has_place)) {
       gone.push_back(instance.client_id);
     }
     return gone;
   }
-  std::set<std::string> here;
-  BroadcastInstances instances{{.max_per_group = 20, .kept_ms = kDay}};
+  std::set<std::string> here, without_place;
+  BroadcastInstances instances{{.max_per_group = 20}};
 };
 
-TEST_F(BroadcastInstancesTest, TheHostIsWhatStandsBeforeTheFirstAtSign) {
-  EXPECT_TRUE(BroadcastInstances::IsSameHost("host-1@10@0@a", "host-1@11@0@b"));
-  EXPECT_FALSE(BroadcastInstances::IsSameHost("host-1@10@0@a", "host-2@10@0@a"));
-  EXPECT_FALSE(BroadcastInstances::IsSameHost("consumer", "consumer"));
-}
-
-TEST_F(BroadcastInstancesTest, ProgressIsKeptForADayOfAbsenceAndForSomeMinutesBehindASuccessor) {
-  BroadcastInstances::Instance* const first = Enter("a@1", 0);
-  Enter("b@1", 0);
-  EXPECT_THAT(TakeGone(10 * kDay), IsEmpty()) << "they are here";
-  here.clear();
-  Enter("a@2", 10 * kDay + 1);
-  first->succeeded = true;
-  EXPECT_THAT(TakeGone(10 * kDay + BroadcastInstances::kSucceededMs - 1), IsEmpty());
-  EXPECT_THAT(TakeGone(10 * kDay + BroadcastInstances::kSucceededMs), testing::ElementsAre("a@1"));
-  EXPECT_THAT(TakeGone(11 * kDay - 1), IsEmpty());
-  EXPECT_THAT(TakeGone(11 * kDay), testing::ElementsAre("b@1"));
-}
-
-TEST_F(BroadcastInstancesTest, OneThatWasNotGoneAfterAllKeepsItsPlace) {
-  Enter("a@1", 0)->succeeded = true;
-  here.clear();
-  Enter("a@2", 1);
-  Enter("a@1", 2);
-  here = {"a@2"};
-  EXPECT_THAT(TakeGone(kDay), IsEmpty());
-  EXPECT_THAT(TakeGone(kDay + 2), testing::ElementsAre("a@1"));
+TEST_F(BroadcastInstancesTest, OneStaysWhileItIsHereOrHasAPlace) {
+  for (const char* const client : {"gone", "ended", "here"}) Enter(client, 0);
+  here = {"here"};
+  without_place = {"ended", "here"};
+  EXPECT_THAT(TakeGone(100 * kDay), testing::ElementsAre("ended"));
 }
 
 TEST_F(BroadcastInstancesTest, TheLongestGoneMakeRoomForNewOnesAndTheLivingDoNot) {
@@ -73,12 +53,6 @@ TEST_F(BroadcastInstancesTest, TheLongestGoneMakeRoomForNewOnesAndTheLivingDoNot
   for (int i = 0; i < 5; ++i) here.erase(absl::StrCat("host-", i, "@1"));
   EXPECT_THAT(TakeGone(22), SizeIs(2)) << "no more than needed";
   Enter("host-20@1", 23);
-}
-
-TEST_F(BroadcastInstancesTest, ARestoredOneHasTimeToComeBackWhateverWasWrittenOfIt) {
-  instances.Restore("g", "a@1", -100 * kDay, 0);
-  EXPECT_THAT(TakeGone(times::kRestartMs - 1), IsEmpty());
-  EXPECT_THAT(TakeGone(times::kRestartMs), testing::ElementsAre("a@1"));
 }
 
 TEST_F(BroadcastInstancesTest, AnEndlessClientIdIsRefused) {

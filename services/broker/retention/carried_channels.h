@@ -1,9 +1,7 @@
 #ifndef FULMAR_BROKER_RETENTION_CARRIED_CHANNELS_H_
 #define FULMAR_BROKER_RETENTION_CARRIED_CHANNELS_H_
 
-#include <array>
 #include <cstddef>
-#include <cstdint>
 #include <string>
 
 #include "services/broker/base/channel_writes.h"
@@ -13,9 +11,8 @@ namespace fulmar::broker {
 // Writes again the rows of channels that lie below `end` and are still needed.
 //
 // A position lies in the log behind the messages that it speaks of. So it is needed only where those were carried.
-// All that an idle channel leaves behind is its counter. Counters may take an eighth of what is removed, because a
-// log that is at its limit would otherwise copy more and more of them round and round. A first walk therefore adds
-// them up, and gives that room to those that have been idle for the shortest time.
+// All that an idle channel leaves behind is its counter. That is carried for as long as the topic exists, because a
+// reader that has kept an offset would skip messages if the channel began at 0 again. IdleCounters is their bound.
 // Borrows: the context and the writes.
 class CarriedChannels {
  public:
@@ -27,18 +24,15 @@ class CarriedChannels {
 
  private:
   bool MayBeNeeded(const ChannelKey& key) const;
-  bool IsNeeded(const ChannelKey& key, ChannelRow& row);
-  bool Walk(absl::FunctionRef<bool(const ChannelKey&)> matters, absl::FunctionRef<void(ChannelRow)> visit);
-  void MeasureSome();
+  bool IsNeeded(const ChannelKey& key, const ChannelRow& row) const;
   const Queue* QueueOf(const ChannelKey& key) const;
 
   ShardContext& context_;
   ChannelWrites& writes_;
   const LogPosition end_;
   std::string from_;
-  // By the number of their copies: at first the bytes of the counters, and then those for which there is no room.
-  std::array<int64_t, UINT8_MAX + 1> bytes_of_counters_{};
-  bool is_measured_ = false, is_done_ = false;
+  IdleCounters::ByTopic counter_bytes_;
+  bool is_done_ = false;
 };
 
 }  // namespace fulmar::broker

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/retention/compaction.h"
 #include "services/broker/held/held_handles.h"
+#include "services/broker/send/new_channels.h"
 #include "services/broker/send/placement.h"
 #include "services/broker/delivery/topic_moves.h"
 #include "services/common/base/errors.h"
@@ -245,6 +246,10 @@ void Sender::SendTo(Topic& topic, SendCommand&& command, Done<std::vector<SendOu
 
 void Sender::Place(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done) {
   if (absl::Status fits = CheckPlaces(topic, command, context_.options); !fits.ok()) return std::move(done)(std::move(fits));
+  if (absl::Status room = CheckNewChannels(context_, topic, command); !room.ok()) {
+    context_.observer().OnSendRefused(command.messages.size());
+    return std::move(done)(std::move(room));
+  }
   if (command.type == sent_as::kDelay || command.type == sent_as::kTransaction) return SendHeld(topic, std::move(command), std::move(done));
   if (Capacity::IsLimited(topic) && !IsRepeat(topic, command) && !capacity_.Admit(topic, command, done, Capacity::Needs::kPlace)) return;
   if (absl::Status fit = command.are_copies ? CheckCopies(context_, command) : absl::OkStatus(); !fit.ok()) return std::move(done)(std::move(fit));

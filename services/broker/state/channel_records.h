@@ -40,7 +40,7 @@ std::string PrefixOfSubscribers(uint32_t topic_id, uint64_t group_id);
 std::string KeyOfChannelCounter(index::QueueId queue, std::string_view channel);
 struct ChannelCounter {
   int64_t next = 0;
-  uint8_t copies = 0;  // How often retention has written it again since the channel's last message, up to 255.
+  uint8_t copies = 0;  // Only version 0.4.0 uses it: how often retention has written the counter again.
 };
 std::string EncodeChannelCounter(ChannelCounter counter);
 absl::StatusOr<ChannelCounter> DecodeChannelCounter(std::string_view value);

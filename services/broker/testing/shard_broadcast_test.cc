@@ -5,6 +5,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -30,6 +31,7 @@ class ShardBroadcastTest : public testing::Test {
   void DefineGroup(index::GroupDefinition group) {
     group.name = "g";
     group.mode = index::ConsumeMode::kBroadcast;
+    group.created = world.clock.Now();
     world.definitions.groups["g"] = group;
   }
   void Update(index::GroupDefinition group) {
@@ -113,19 +115,23 @@ TEST_F(ShardBroadcastTest, ABusyClientMissesNothingAfterItsGroupBecameABroadcast
   EXPECT_THAT(Drain("busy@1"), ElementsAre("in the new group"));
 }
 
-TEST_F(ShardBroadcastTest, EveryClientGetsEveryMessageThatIsSentAfterItCame) {
+TEST_F(ShardBroadcastTest, TheFirstClientBeginsAtTheGroupsCreationAndLaterOnesAtTheSlowest) {
+  world.definitions.groups.clear();
   world.Start();
   Send({"before"});
+  world.scheduler.RunFor(absl::Minutes(1));
+  DefineGroup({});
+  Send({"1"});
   ASSERT_TRUE(Connect("a@1").ok());
   ASSERT_TRUE(Connect("b@1").ok());
-  Send({"1", "2", "3"});
+  Send({"2", "3"});
   EXPECT_THAT(Drain("a@1"), UnorderedElementsAre("1", "2", "3"));
-  EXPECT_THAT(Drain("a@1"), IsEmpty());
   ASSERT_TRUE(Connect("c@1").ok());
   Send({"4"});
-  EXPECT_THAT(Drain("b@1"), UnorderedElementsAre("1", "2", "3", "4"));
-  EXPECT_THAT(Drain("c@1"), ElementsAre("4"));
+  for (const char* const client : {"b@1", "c@1"}) EXPECT_THAT(Drain(client), UnorderedElementsAre("1", "2", "3", "4"));
   EXPECT_THAT(Drain("a@1"), ElementsAre("4"));
+  ASSERT_TRUE(Connect("d@1").ok());
+  EXPECT_THAT(Drain("d@1"), IsEmpty());
 }
 
 // A client tells its new subscription only when it repeats its settings, minutes later. It asks for the route at once, and for messages within 5 s.
@@ -133,17 +139,21 @@ TEST_F(ShardBroadcastTest, AClientMissesNothingOfATopicThatItSubscribesToLater) 
   world.Start();
   ASSERT_TRUE(Connect("a@1").ok());
   world.shard->TouchClient({.client_id = "a@1"}, "g");
-  ASSERT_TRUE(world.Send("later", {"before"}).ok());
-  Pass(absl::Seconds(20), {"a@1"});
-  ASSERT_TRUE(world.Send("later", {"just before"}).ok());
+  const auto send_for_neighbour = [this](const std::string& topic, const std::string& body) {
+    ASSERT_TRUE(world.Send(topic, {body}).ok());
+    ASSERT_THAT(Drain("quick", topic), ElementsAre(body));
+  };
+  send_for_neighbour("later", "before");
+  Pass(absl::Seconds(20), {"a@1", "quick"});
+  send_for_neighbour("later", "just before");
   world.shard->ClientLooksFor({.client_id = "a@1"}, "later");
-  ASSERT_TRUE(world.Send("later", {"1"}).ok());
+  send_for_neighbour("later", "1");
   world.scheduler.RunFor(absl::Seconds(5));
   EXPECT_THAT(Drain("a@1", "later"), ElementsAre("1"));
 
-  ASSERT_TRUE(world.Send("elsewhere", {"before"}).ok());  // a registry answers for the route
-  Pass(absl::Seconds(20), {"a@1"});
-  ASSERT_TRUE(world.Send("elsewhere", {"1"}).ok());
+  send_for_neighbour("elsewhere", "before");  // a registry answers for the route
+  Pass(absl::Seconds(20), {"a@1", "quick"});
+  send_for_neighbour("elsewhere", "1");
   world.scheduler.RunFor(absl::Seconds(5));
   EXPECT_THAT(Drain("a@1", "elsewhere"), ElementsAre("1"));
 }
@@ -162,7 +172,7 @@ TEST_F(ShardBroadcastTest, AReceiveThatWaitsIsWokenForEachClient) {
   ASSERT_TRUE(world.scheduler.RunUntil([&] { return got.size() == 2; }, absl::Seconds(1)));
 }
 
-TEST_F(ShardBroadcastTest, AFailureIsTriedAgainForThatClientAndEndsWithoutADeadLetter) {
+TEST_F(ShardBroadcastTest, AFailureIsTriedAgainForThatClientAndEndsAsADeadLetter) {
   DefineGroup({.retry = {.max_attempts = 2, .delays = {}}});
   world.Start();
   ASSERT_TRUE(Connect("a@1").ok());
@@ -178,8 +188,8 @@ TEST_F(ShardBroadcastTest, AFailureIsTriedAgainForThatClientAndEndsWithoutADeadL
   EXPECT_THAT(Take("a@1"), IsEmpty());
   EXPECT_THAT(Take("b@1"), IsEmpty());
   EXPECT_EQ(world.counts.given_up, 1u);
-  EXPECT_EQ(world.counts.dead_lettered, 0u);
-  EXPECT_FALSE(world.definitions.topics.contains("%DLQ%g"));
+  EXPECT_EQ(world.counts.dead_lettered, 1u);
+  EXPECT_EQ(ShardWorld::Body(world.Receive("%DLQ%g", "reader").value().at(0)), "x");
 }
 
 TEST_F(ShardBroadcastTest, EachClientsPlaceSurvivesAKilledServer) {
@@ -218,31 +228,83 @@ TEST_F(ShardBroadcastTest, AClientThatStartsAgainGoesOnWhereTheOneBeforeStood) {
   ASSERT_TRUE(world.Ack("t", "g", taken[0].receipt_handle).ok());
   Disconnect("host@10@0@a");  // with a message in its hands
   Send({"3"});
-  ASSERT_TRUE(Connect("host@11@0@b").ok());
-  EXPECT_THAT(Drain("host@11@0@b"), UnorderedElementsAre(ShardWorld::Body(taken[1]), "3"));
+  ASSERT_TRUE(Connect("other-host@11@0@b").ok());
+  EXPECT_THAT(Drain("other-host@11@0@b"), UnorderedElementsAre(ShardWorld::Body(taken[1]), "3"));
 }
 
-TEST_F(ShardBroadcastTest, ProgressOfAClientThatIsGoneForTooLongIsDropped) {
-  world.options.broadcast_retention = absl::Hours(1);
+TEST_F(ShardBroadcastTest, APlaceThatNewcomersHavePassedStillWaitsForItsOwnClient) {
+  world.options.broadcast_retention = absl::Minutes(5);
   world.Start();
-  ASSERT_TRUE(Connect("a@1").ok());
-  ASSERT_TRUE(Connect("b@1").ok());
+  for (const char* const client : {"away", "stays"}) ASSERT_TRUE(Connect(client).ok());
+  Disconnect("away");
   Send({"1"});
-  Disconnect("a@1");
-  Pass(absl::Minutes(50), {"b@1"});
-  EXPECT_THAT(world.Group("g")->instances, SizeIs(2));
-  Pass(absl::Minutes(15), {"b@1"});
-  EXPECT_THAT(world.Group("g")->instances, SizeIs(1));
-  for (const auto& [key, progress] : world.progress.kept) EXPECT_EQ(progress.instance, "b@1");
-  EXPECT_THAT(Drain("b@1"), ElementsAre("1")) << "who was here all the time has lost nothing";
-  EXPECT_THAT(Drain("a@1"), IsEmpty()) << "it starts at the latest";
+  ASSERT_THAT(Drain("stays"), ElementsAre("1"));
+  Pass(absl::Minutes(7), {"stays"});
+  world.Kill();
+  world.Start();
+
+  ASSERT_TRUE(Connect("new").ok());
+
+  EXPECT_THAT(Drain("new"), IsEmpty());
+  EXPECT_THAT(Drain("away"), ElementsAre("1"));
+}
+
+TEST_F(ShardBroadcastTest, AllSuccessorsGetWhatWasSentWhileNobodyWasThereHoweverLongThatWas) {
+  world.options.broadcast_retention = absl::Minutes(5);
+  world.Start();
+  for (const char* const client : {"a@1", "b@1"}) ASSERT_TRUE(Connect(client).ok());
+  Send({"done"});
+  for (const char* const client : {"a@1", "b@1"}) {
+    ASSERT_THAT(Drain(client), ElementsAre("done"));
+    Disconnect(client);
+  }
+  Send({"meanwhile"});
+  Pass(absl::Minutes(20), {});
+
+  for (const char* const client : {"c@1", "d@1"}) {
+    ASSERT_TRUE(Connect(client).ok());
+    EXPECT_THAT(Drain(client), ElementsAre("meanwhile")) << client;
+    Pass(absl::Minutes(1), {"c@1"});
+  }
+}
+
+TEST_F(ShardBroadcastTest, EachPodOfARollingRestartGetsWhatItsPredecessorMissedAndNoMore) {
+  world.Start();
+  std::vector<std::string> pods = {"a@1", "b@1", "c@1"};
+  for (const std::string& pod : pods) ASSERT_TRUE(Connect(pod).ok());
+  for (std::string& pod : pods) {
+    Disconnect(pod);
+    const std::string body = "without " + std::exchange(pod, "new-" + pod);
+    Send({body});
+    for (const std::string& other : pods) {
+      if (other != pod) EXPECT_THAT(Drain(other), ElementsAre(body));
+    }
+    ASSERT_TRUE(Connect(pod).ok());
+    EXPECT_THAT(Drain(pod), ElementsAre(body));
+    Pass(absl::Seconds(40), pods);
+  }
+}
+
+TEST_F(ShardBroadcastTest, ANewLeaderKnowsWhichPlacesHaveASuccessor) {
+  world.Start();
+  for (const std::string client : {"a@1", "b@1", "c@1"}) {
+    Send({client});
+    ASSERT_TRUE(Connect(client).ok());
+    EXPECT_THAT(Drain(client), ElementsAre(client));
+    Disconnect(client);
+    world.scheduler.RunFor(absl::Seconds(3));
+    world.Kill();
+    world.Start();
+  }
+
+  EXPECT_THAT(Drain("a@1"), UnorderedElementsAre("b@1", "c@1")) << "it was not gone for good";
 }
 
 TEST_F(ShardBroadcastTest, AClientThatWasIdleForLongOutlivesARestart) {
-  world.options.broadcast_retention = absl::Hours(1);
+  world.options.broadcast_retention = absl::Minutes(1);
   world.Start();
   ASSERT_TRUE(Connect("a@1").ok());
-  Pass(absl::Hours(1.5), {"a@1"});
+  Pass(absl::Minutes(15), {"a@1"});
   world.Kill();
   world.Start();
   Send({"x"});
@@ -411,7 +473,7 @@ TEST_F(ShardBroadcastTest, DescribeShowsEachClientAndTheLagIsThatOfTheLastOneHer
   EXPECT_EQ((*lags)->front().lag, 3);
 }
 
-TEST_F(ShardBroadcastTest, TheLastClientsStayInTheLagAndTheirEndIsALoss) {
+TEST_F(ShardBroadcastTest, TheLastClientsStayInTheLag) {
   world.options.log.tick_interval = absl::Minutes(10);
   world.options.broadcast_retention = absl::Hours(1);
   world.Start();
@@ -426,61 +488,23 @@ TEST_F(ShardBroadcastTest, TheLastClientsStayInTheLagAndTheirEndIsALoss) {
 
   EXPECT_EQ(world.Ask<std::vector<GroupLag>>([&](auto done) { world.shard->CollectLag(done); }).value().at(0).lag, 2);
   Pass(absl::Hours(1), {});
-  EXPECT_EQ(world.counts.lost, 2U);
+  EXPECT_EQ(world.counts.lost, 0U);
+  EXPECT_THAT(Drain("last@1"), UnorderedElementsAre("2", "3"));
 }
 
-// Its stream stays open, and goes on asking in its name.
-TEST_F(ShardBroadcastTest, AClientWhoseMachineHasDiedIsSucceededInOrderAlthoughItSeemsConnected) {
+// Its stream stays open, so it seems connected.
+TEST_F(ShardBroadcastTest, ANewcomerGetsAtOnceWhatAClientHoldsWhoseMachineHasDied) {
   world.Start();
   ASSERT_TRUE(Connect("host@1").ok());
   Send({"unfinished"});
   ASSERT_THAT(Take("host@1", absl::Hours(1)), SizeIs(1));
-  ASSERT_TRUE(Connect("host@2").ok());
+  ASSERT_TRUE(Connect("other@2").ok());
   Send({"later"});
 
-  EXPECT_THAT(Take("host@2"), IsEmpty());
-  for (int second = 0; second < 30; ++second) {
-    world.shard->TouchClient({.client_id = "host@1", .by_stream = true}, "g");
-    world.shard->TouchClient({.client_id = "host@2"}, "g");
-    world.scheduler.RunFor(absl::Seconds(1));
-  }
-
-  EXPECT_THAT(Drain("host@2"), UnorderedElementsAre("unfinished", "later"));
+  EXPECT_THAT(Drain("other@2"), UnorderedElementsAre("unfinished", "later"));
 }
 
-TEST_F(ShardBroadcastTest, ASecondProcessOfAHostBeginsAtItsOwnStartOnceTheFirstHasSpoken) {
-  world.Start();
-  ASSERT_TRUE(Connect("host@1").ok());
-  Send({"before"});
-  ASSERT_TRUE(Connect("host@2").ok());
-  Send({"later"});
-  world.scheduler.RunFor(absl::Seconds(1));
-
-  world.shard->TouchClient({.client_id = "host@1"}, "g");
-  world.scheduler.RunFor(absl::Seconds(2));
-
-  EXPECT_THAT(Drain("host@2"), ElementsAre("later"));
-  EXPECT_THAT(Drain("host@1"), UnorderedElementsAre("before", "later"));
-}
-
-TEST_F(ShardBroadcastTest, OfTwoSilentClientsOfAHostTheOneThatStaysSilentIsSucceeded) {
-  for (const auto& [living, dead] : {std::pair("a@1", "a@2"), std::pair("b@2", "b@1")}) {
-    if (world.shard == nullptr) world.Start();
-    const std::string next = absl::StrCat(std::string_view(living, 1), "@3");
-    ASSERT_TRUE(Connect(dead).ok());
-    Send({"only for the dead one"});
-    ASSERT_TRUE(Connect(living).ok());
-    Pass(absl::Seconds(20), {dead, living});
-    Send({"for both"});
-    ASSERT_TRUE(Connect(next).ok());
-
-    Pass(absl::Seconds(60), {living, next});
-
-    EXPECT_THAT(Drain(next), UnorderedElementsAre("only for the dead one", "for both"));
-  }
-}
-
-TEST_F(ShardBroadcastTest, ACrashOfTheShardLosesNothingForAClientWhosePredecessorIsInDoubt) {
+TEST_F(ShardBroadcastTest, ACrashOfTheShardLosesNothingForAClientWhosePredecessorSeemsConnected) {
   world.Start();
   ASSERT_TRUE(Connect("host@1").ok());
   Send({"unfinished"});
@@ -625,19 +649,22 @@ TEST_F(ShardBroadcastTest, AClientKeepsItsPlaceWhenTheOffsetServiceLosesItsDataW
   EXPECT_THAT(Drain("host@2"), ElementsAre("x"));
 }
 
-TEST_F(ShardBroadcastTest, TheLogDoesNotBringBackAClientThatWasForgotten) {
-  world.options.broadcast_retention = absl::Minutes(5);
+TEST_F(ShardBroadcastTest, ASucceededPlaceEndsWithItsMessagesAndTheLogDoesNotBringItBack) {
+  world.options.retention_time = absl::Minutes(1);
   world.Start();
-  ASSERT_TRUE(Connect("me").ok());
-  Disconnect("me");
-  Send({"x"});
-  world.scheduler.RunFor(absl::Minutes(10));
+  for (const char* const client : {"first", "second"}) {
+    ASSERT_TRUE(Connect(client).ok());
+    Disconnect(client);
+  }
+  for (int i = 0; i < 24; ++i) Send({std::string(100'000, 'x')});
+  Pass(absl::Seconds(40), {});
+  ASSERT_THAT(world.Group("g")->instances, SizeIs(2));
+
+  Pass(absl::Minutes(4), {});
   world.Kill();
   world.Start();
 
-  ASSERT_TRUE(Connect("me").ok());
-
-  EXPECT_THAT(Drain("me"), IsEmpty());
+  EXPECT_THAT(world.Group("g")->instances, ElementsAre(testing::Field(&InstanceState::client_id, "second")));
 }
 
 TEST_F(ShardBroadcastTest, TheSuccessorOfASilentClientReadsATopicThatWasCreatedAgainFromItsBeginning) {
@@ -650,58 +677,83 @@ TEST_F(ShardBroadcastTest, TheSuccessorOfASilentClientReadsATopicThatWasCreatedA
 
   ASSERT_TRUE(Connect("host@2").ok());
   EXPECT_THAT(Drain("host@2"), ElementsAre("x"));
-
-  Pass(absl::Minutes(3), {"host@2"});
-  Disconnect("host@2");
-  ASSERT_TRUE(Connect("host@3").ok());
-  EXPECT_THAT(Drain("host@3"), IsEmpty());
 }
 
-TEST_F(ShardBroadcastTest, ANewLeaderSkipsNothingOfATopicThatMayJustHaveBeenCreatedAgain) {
+TEST_F(ShardBroadcastTest, ANewLeaderSkipsNothingOfATopicThatMayHaveBeenCreatedAgain) {
   world.definitions.topics["t"] = {.name = "t", .topic_id = 9, .version = 9, .shards = {"shard-a"}, .created = world.clock.Now()};
   world.Start();
   Send({"x"});
   world.Kill();
   world.Start();
+  world.scheduler.RunFor(absl::Minutes(15));
 
   ASSERT_TRUE(Connect("me").ok());
 
   EXPECT_THAT(Drain("me"), ElementsAre("x"));
 }
 
-TEST_F(ShardBroadcastTest, NorDoesOneThatHasNotHeardOfTheLatestDeletions) {
+TEST_F(ShardBroadcastTest, EachReaderOfADeletedTopicHasASuccessorAtTheBeginningOfTheNewOne) {
   world.Start();
+  for (const char* const client : {"stays", "goes"}) ASSERT_TRUE(Connect(client).ok());
+  Disconnect("goes");
+  world.definitions.DeleteTopic("t", [](const auto&) {});
   world.scheduler.RunFor(absl::Seconds(1));
-  world.definitions.topics["t"] = {.name = "t", .topic_id = 9, .version = 9, .shards = {"shard-a"}, .created = world.clock.Now()};  // unknown to the watch
   Send({"x"});
-  world.scheduler.RunFor(absl::Seconds(10));
+  world.definitions.topics["t"].created = world.clock.Now();
+  world.definitions.UpdateTopic(world.definitions.topics["t"], [](const auto&) {});
+  ASSERT_THAT(Drain("stays"), ElementsAre("x"));
+  Pass(absl::Minutes(15), {"stays"});
 
-  ASSERT_TRUE(Connect("me").ok());
-
-  EXPECT_THAT(Drain("me"), ElementsAre("x"));
+  ASSERT_TRUE(Connect("successor").ok());
+  EXPECT_THAT(Drain("successor"), ElementsAre("x"));
+  ASSERT_TRUE(Connect("one more").ok());
+  EXPECT_THAT(Drain("one more"), IsEmpty());
 }
 
 TEST_F(ShardBroadcastTest, TheSuccessorOfADeadMachineGetsWhatWasOnItsLastAttemptThere) {
   DefineGroup({.retry = {.max_attempts = 1, .delays = {}}});
   world.Start();
-  for (const std::string host : {"plain", "ordered"}) {
-    const std::string dead = host + "@1", next = host + "@2";
-    const bool ordered = host == "ordered";
-    if (ordered) world.definitions.topics["t"].type = index::TopicType::kFifo;
-    if (ordered) world.definitions.UpdateTopic(world.definitions.topics["t"], [](const auto&) {});
-    world.scheduler.RunFor(absl::Seconds(1));
-    ASSERT_TRUE(Connect(dead).ok());
-    std::optional<absl::StatusOr<std::vector<SendOutcome>>> sent;
-    const std::vector<std::string> bodies = {"a-1", "b-1", "c-1"};
-    world.shard->Send(ordered ? ShardWorld::MakeFifo("t", bodies) : ShardWorld::MakeSend("t", bodies, ""), [&](auto result) { sent = std::move(result); });
-    ASSERT_TRUE(world.Await(sent).ok());
-    ASSERT_THAT(Push(dead), SizeIs(3));
+  ASSERT_TRUE(Connect("dead").ok());
+  Send({"a", "b", "c"});
+  ASSERT_THAT(Push("dead"), SizeIs(3));
 
-    ASSERT_TRUE(Connect(next).ok());
-    Pass(absl::Seconds(40), {next});
+  ASSERT_TRUE(Connect("next").ok());
 
-    EXPECT_THAT(Drain(next), testing::UnorderedElementsAreArray(bodies)) << host;
+  EXPECT_THAT(Drain("next"), UnorderedElementsAre("a", "b", "c"));
+}
+
+TEST_F(ShardBroadcastTest, SoDoesOneInAnOrderedTopic) {
+  DefineGroup({.retry = {.max_attempts = 1, .delays = {}}});
+  world.definitions.topics["t"] = {.name = "t", .topic_id = 900, .version = 900, .type = index::TopicType::kFifo, .queues = 2};
+  world.Start();
+  ASSERT_TRUE(Connect("dead").ok());
+  ASSERT_TRUE(world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(ShardWorld::MakeFifo("t", {"a-1", "b-1", "c-1"}), done); }).ok());
+  ASSERT_THAT(Push("dead"), SizeIs(3));
+
+  ASSERT_TRUE(Connect("next").ok());
+
+  EXPECT_THAT(Drain("next"), UnorderedElementsAre("a-1", "b-1", "c-1"));
+}
+
+TEST_F(ShardBroadcastTest, AMessageThatKillsAllPodsOfAnOrderedGroupBecomesADeadLetter) {
+  DefineGroup({.retry = {.max_attempts = 2, .delays = {}}});
+  world.definitions.topics["t"] = {.name = "t", .topic_id = 900, .version = 900, .type = index::TopicType::kFifo, .queues = 1};
+  world.Start();
+  std::vector<std::string> pods = {"a", "b"};
+  for (const std::string& pod : pods) ASSERT_TRUE(Connect(pod).ok());
+  ASSERT_TRUE(world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(ShardWorld::MakeFifo("t", {"poison-1"}), done); }).ok());
+
+  for (int start = 0; start < 20; ++start) {
+    std::string& pod = pods[start % 2];
+    if (!Push(pod).empty()) {
+      Disconnect(pod);
+      ASSERT_TRUE(Connect(pod += "'").ok());
+    }
+    Pass(absl::Seconds(20), pods);
   }
+
+  for (const std::string& pod : pods) EXPECT_THAT(Push(pod), IsEmpty());
+  EXPECT_GE(world.counts.dead_lettered, 2U);
 }
 
 TEST_F(ShardBroadcastTest, AMessageThatKillsEachSuccessorIsGivenUpInTheEnd) {
@@ -718,6 +770,7 @@ TEST_F(ShardBroadcastTest, AMessageThatKillsEachSuccessorIsGivenUpInTheEnd) {
   }
 
   EXPECT_THAT(Drain("host@6"), IsEmpty());
+  EXPECT_GE(world.counts.dead_lettered, 1U);
 }
 
 TEST_F(ShardBroadcastTest, AClientReadsATopicThatWasCreatedAgainFromItsBeginning) {

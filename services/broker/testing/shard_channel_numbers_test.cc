@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "services/broker/queue/unread_ages.h"
 #include "services/broker/testing/channel_world.h"
 #include "services/common/sim/test_seed.h"
 
@@ -36,6 +37,11 @@ class ChannelNumbersTest : public testing::Test, public ChannelWorld {
   Names From(const std::string& channel, int64_t offset) {
     EXPECT_EQ(Add("x", {channel}, {At::kOffset, offset}), absl::OkStatus());
     return Read("x");
+  }
+  static Names OnePerChannel(int first, int channels) {
+    Names bodies;
+    for (int i = first; i < first + channels; ++i) bodies.push_back(absl::StrCat(i, "-0"));
+    return bodies;
   }
   void KeepMessagesFor20Seconds() {
     options.retention_time = absl::Seconds(20);
@@ -121,31 +127,64 @@ TEST_F(ChannelNumbersTest, AChannelGoesOnCountingAfterItsMessagesAndTheIndexAreG
   EXPECT_THAT(From("a", 1), ElementsAre("a-3", "a-4"));
 }
 
-TEST_F(ChannelNumbersTest, TheCountersOfIdleChannelsNeverFillTheLogAndTheOldestGoFirst) {
+TEST_F(ChannelNumbersTest, NoCounterIsForgottenHoweverManyChannelsAreIdle) {
   KeepMessagesFor20Seconds();
   Begin();
-  for (int sent = 0; sent < 20'000;) {
-    Names bodies;
-    for (; bodies.size() < 500; ++sent) bodies.push_back(absl::StrCat(sent, "-0"));
-    Told(bodies);
-  }
+  for (int first = 0; first < 8000; first += 500) Told(OnePerChannel(first, 500));
 
-  Names last, recent;
-  for (int i = 0; i < 400; ++i) {
-    last.push_back(absl::StrCat("last", i, "-0"));
-    recent.push_back(absl::StrCat("recent", i, "-0"));
-  }
-  Told(last);
-  RemoveAllMessages();
-  Told(recent);
   for (int turn = 0; turn < 3; ++turn) RemoveAllMessages();
+  Crash();
 
-  int counters = 0;
-  for (const auto row = kv->Scan("zn", "zo"); row->Valid(); row->Next()) ++counters;
-  EXPECT_GT(counters, 1000);
-  EXPECT_LT(counters, 6000);
-  EXPECT_THAT(Told(last), testing::Each(1));
-  EXPECT_THAT(Told(recent), testing::Each(1));
+  for (int first = 0; first < 8000; first += 500) ASSERT_THAT(Told(OnePerChannel(first, 500)), testing::Each(1));
+}
+
+TEST_F(ChannelNumbersTest, NewChannelsAreRefusedBeforeCountersFillALogWithASizeLimit) {
+  options.retention_bytes = 1 << 20;
+  options.retention_check_interval = absl::Seconds(1);
+  Begin();
+  absl::Status refusal;
+  for (int first = 0; refusal.ok() && first < 50'000; first += 500) {
+    refusal = Post(OnePerChannel(first, 500)).status();
+    Pass(absl::Seconds(1));
+  }
+
+  EXPECT_THAT(std::string(refusal.message()), testing::HasSubstr("broker.retention.bytes"));
+  EXPECT_THAT(Told(OnePerChannel(0, 500)), testing::Each(1)) << "known channels go on";
+
+  options.retention_bytes *= 8;
+  Crash();
+  EXPECT_THAT(Told({"new-0"}), ElementsAre(0));
+}
+
+TEST_F(ChannelNumbersTest, UnreadMessagesThatAreRemovedCountAsRemovedButNotAsLost) {
+  KeepMessagesFor20Seconds();
+  Begin();
+  Told({"a-0", "b-0", "b-1", "c-0"});
+  ASSERT_THAT(From("a", 0), ElementsAre("a-0"));
+  ASSERT_EQ(Balance().ended[index::Outcome::kUnread], 3);
+
+  RemoveAllMessages();
+  Told({"b-2"});
+
+  for (int life = 0; life < 2; ++life) {
+    const index::Balance balance = Balance();
+    EXPECT_EQ(balance.ended[index::Outcome::kUnread], 1);
+    EXPECT_EQ(balance.ended[index::Outcome::kRemoved], 3);
+    EXPECT_EQ(balance.ended.Sum(), 5);
+    Crash();
+  }
+  EXPECT_EQ(counts.lost, 0U);
+}
+
+TEST(UnreadAgesTest, ItNeverTakesAStoredMessageForRemoved) {
+  UnreadAges ages;
+  ages.Follow(10, 4000);
+  ages.Follow(15, 9000);
+  ages.NoteRead(8500);
+
+  EXPECT_EQ(ages.From(3000), 14);
+  EXPECT_EQ(ages.From(8000), 4);
+  EXPECT_EQ(ages.From(20'000), 0);
 }
 
 }  // namespace

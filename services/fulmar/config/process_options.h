@@ -241,7 +241,7 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
   OPTION(int64_t, client_max_broadcast, 1000, Between(1, 1000000), kRestart,                                                        \
          "Maximum number of clients in a broadcast group. Clients that are gone make room for new ones.")                           \
   OPTION(absl::Duration, client_broadcast_retention, absl::Milliseconds(broker::times::kKeptMs), AtLeast(absl::Minutes(1)), kRestart,                          \
-         "How long the progress of a broadcast group's client is kept after the client is gone.")                                   \
+         "How long a broadcast group reads a topic without a client that is gone before new clients no longer start at its place.") \
   OPTION(absl::Duration, route_lifetime, absl::Seconds(35), Between(absl::ZeroDuration(), absl::Hours(1)), kRestart,                \
          "How long clients may use an old route; they ask for a new one every 30 s. When a topic moves to another shard, the old "  \
          "shard still accepts messages for this long. New queues wait twice as long for BROADCASTING consumers.")                   \

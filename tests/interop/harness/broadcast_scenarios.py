@@ -14,7 +14,7 @@ def broadcast_group(c):
 
 
 def await_clients(c, group, count):
-    """A consumer's start can return before the server knows it, and it gets only what is sent after that."""
+    """A consumer's start can return before the server knows it, and a newcomer misses what the others have finished."""
     wait_until(lambda: sum(one["connected"] for one in c.cluster.control("group", "describe", group)["broadcastClients"]) == count,
                f"the server does not know {count} consumers")
 
@@ -27,9 +27,10 @@ def wait(consumer, sent, what):
 @scenario()
 def broadcast_reaches_every_consumer(c):
     """Push and simple consumers of a broadcast group each get everything that is sent after they came, once, and a failure again."""
-    topic, group = c.topic(), broadcast_group(c)
+    topic = c.topic()
     producer = c.producer(topic)
     before = c.send(producer, topic)
+    group = broadcast_group(c)
     first, second = c.push(group, topic), c.push(group, topic, fail_attempts=1)
     simple = c.simple(group, topic)
     await_clients(c, group, 3)
@@ -41,10 +42,11 @@ def broadcast_reaches_every_consumer(c):
     receive_until(simple, has_all(sent), SECONDS)
     check_nothing_left(simple)
     check(len(first.deliveries()) == len(sent), f"the first consumer got {len(first.deliveries())} messages, not {len(sent)}")
+    wait_until(lambda: c.cluster.control("group", "describe", group)["lag"] == 0, "a newcomer would begin at the slowest consumer")
     late = c.simple(group, topic)
     check_nothing_left(late)
     for one in (first, second):
-        check(before.message_id not in ids(one.deliveries()), "a message of before the group had this consumer came")
+        check(before.message_id not in ids(one.deliveries()), "a message from before the group's creation came")
     clients = c.cluster.control("group", "describe", group)["broadcastClients"]
     check(sum(client["connected"] for client in clients) == 4, f"group describe shows {clients}")
 

@@ -1,4 +1,4 @@
-// Broadcast consumers of one host that get a new id at each start, and stop, die and start at random.
+// Broadcast consumers that get a new id and host name at each start, and stop, die and start at random.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -17,9 +17,6 @@ namespace fulmar::broker {
 namespace {
 
 using testing::IsEmpty;
-
-// Within the ten minutes that the manual promises, with room for one step of the test.
-constexpr absl::Duration kLongestStop = absl::Minutes(8);
 
 // One program through all its starts.
 struct Consumer {
@@ -49,7 +46,7 @@ class Host {
   uint64_t Below(uint64_t bound) { return world_.random.Next() % bound; }
 
   void Start(Consumer& consumer) {
-    consumer.id = absl::StrCat("host@", ++starts_);
+    consumer.id = absl::StrCat("host-", ++starts_, "@1");
     consumer.has_started = true;
     Note(absl::StrCat("starts with ", consumer.tag), consumer);
     Connect(consumer.id);
@@ -99,9 +96,8 @@ class Host {
   void Pass(absl::Duration time) {
     for (const absl::Duration end = Now() + time; Now() < end;) {
       world_.scheduler.RunFor(std::min(end - Now(), absl::Seconds(5)));
-      for (Consumer& consumer : consumers_) {
+      for (const Consumer& consumer : consumers_) {
         if (!consumer.id.empty()) world_.shard->TouchClient({.client_id = consumer.id}, "g");
-        if (consumer.id.empty() && consumer.has_started && Now() - consumer.stopped > kLongestStop) Start(consumer);
       }
       AskForTheDead();
       std::erase_if(dead_, [this](const Consumer& dead) {
@@ -284,14 +280,13 @@ void DoSomething(Host& host) {
   return choice < 94 ? host.Stop(consumer) : host.DieSilently(consumer);
 }
 
-// The first two run side by side at the beginning, which shows the shard that the host has several. Others come later.
-TEST(ShardSuccessionTest, NoConsumerMissesAMessageIfItIsBackWithinTenMinutes) {
+TEST(ShardSuccessionTest, NoConsumerMissesAMessage) {
   const std::vector<std::vector<std::string>> hosts = {{"*"}, {"*", "*"}, {"a", "b"}, {"*", "*", "*"}, {"a", "b", "*"}};
   uint64_t seed = sim::TestSeed();
   for (const std::vector<std::string>& tags : hosts) {
     SCOPED_TRACE(testing::PrintToString(tags));
     Host host(seed++, tags);
-    for (size_t i = 0; i < std::min<size_t>(2, tags.size()); ++i) host.Start(host.consumers()[i]);
+    for (Consumer& consumer : host.consumers()) host.Start(consumer);
     for (int step = 0; step < 120; ++step) DoSomething(host);
     ExpectNothingMissed(host);
   }
