@@ -477,9 +477,24 @@ def _(context):
         same((told.code, told.next), (classic.MOVED, 0), group)
 
 
-@case("classic groups: the successor of a broadcast client whose machine has died waits, and gets what that has left")
+@case("classic groups: a broadcast client on another host goes on where the last one stopped", gate=True)
 def _(context):
-    server = context.server("--broker.client.silence=5s")
+    server = context.server()
+    server.ctl("topic", "create", "t", "--queues", 1)
+    server.ctl("group", "create", "g", "--mode", "broadcast")
+    server.ctl("send", "t", "done")
+    before = Member(server, "g", ["t"], "pod-1@1")
+    same([one.body for one in before.consume(1)], [b"done"], "the first one begins at the group's creation")
+    before.save("t", 1)
+    before.leave()
+    server.ctl("send", "t", "meanwhile")
+
+    same([one.body for one in Member(server, "g", ["t"], "pod-2@1").consume(1)], [b"meanwhile"])
+
+
+@case("classic groups: the successor of a broadcast client whose machine has died gets what that has left")
+def _(context):
+    server = context.server()
     server.ctl("topic", "create", "t", "--queues", 1)
     server.ctl("group", "create", "g", "--mode", "broadcast")
 
@@ -491,9 +506,9 @@ def _(context):
     same(place(silent), "0", "where the first one begins")
     server.ctl("send", "t", "unfinished")
 
-    successor = Consumer(server, "g", ["t"], "host@2").heartbeat()
+    successor = Consumer(server, "g", ["t"], "other-host@2").heartbeat()
 
-    same(until(lambda: place(successor), 30, "it gets its place"), "0", "its place")
+    same(place(successor), "0", "its place")
     same([one.body for one in successor.pull("t", 0).messages], [b"unfinished"], "its messages")
 
 

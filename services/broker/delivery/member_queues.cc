@@ -438,7 +438,6 @@ void MemberQueues::Stopped(SubscribedQueue& queue, const ClientRef& client, int6
 
 // A message that is invisible for a client that has gone could keep members from the queue for hours.
 bool MemberQueues::ReceiversWork(const SubscribedQueue& queue) const {
-  if (queue.subscription.start_is_in_doubt()) return true;  // the client of a broadcast group that this one may succeed
   const GroupQueue& progress = queue.progress;
   if (progress.busy() == 0) return false;
   const std::string& group = queue.subscription.group_name();

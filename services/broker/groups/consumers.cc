@@ -47,7 +47,7 @@ Consumers::Consumers(ShardContext& context, const ClientTable& clients, absl::An
     : context_(context),
       clients_(clients),
       on_restored_(std::move(on_restored)),
-      instances_({.max_per_group = context.options.max_broadcast_clients, .kept_ms = absl::ToInt64Milliseconds(context.options.broadcast_retention)}),
+      instances_({.max_per_group = context.options.max_broadcast_clients}),
       broadcast_starts_(std::make_unique<BroadcastStarts>(context, *this, clients)) {}
 
 Consumers::~Consumers() = default;
@@ -215,8 +215,10 @@ Subscription* Consumers::AddReader(Group& group, Topic& topic, const index::Queu
   const uint32_t topic_id = topic.definition.topic_id;
   if (group.deleting || Find(group.definition.name, topic_id, BroadcastInstances::IdOf(elsewhere.instance)) != nullptr) return nullptr;
   if (elsewhere.instance.empty()) return &Ensure(group, topic);
-  if (!IsArriving(topic_id) || broadcast_starts_->MayInheritBacklog(group, topic, elsewhere.instance, arrivals_.at(topic_id))) return nullptr;
-  return &Ensure(group, topic, RestoreInstance(elsewhere), Subscribes::kElsewhere);
+  if (!IsArriving(topic_id)) return nullptr;
+  Subscription& place = Ensure(group, topic, RestoreInstance(elsewhere), Subscribes::kElsewhere);
+  broadcast_starts_->BeginReaderElsewhere(place);
+  return &place;
 }
 
 void Consumers::Follow(const Changes& changes, Receives receives) {
@@ -401,6 +403,7 @@ void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& prog
   queue.dismissals.CutAt(queue.queue.counters.next);
   queue.dismissals.ApplyTo(queue.progress);
   queue.fallbacks = Fallbacks(queue.progress.cursor(), progress);
+  if (queue.number == 0 && queue.subscription.succession != nullptr) queue.subscription.succession->Restore(progress.standing);
   queue.reset_mark = ResetMark::Restore(progress, context_.term, context_.serials);
   const auto remember = [&](const index::MemberWish& wish) -> Takers::Taker* {
     const absl::StatusOr<Filter> filter = Filter::Parse(wish.sql ? FilterKind::kSql : FilterKind::kClassicTag, wish.expression);
@@ -425,7 +428,6 @@ std::unique_ptr<SubscribedQueue> Consumers::MakeQueue(Subscription& subscription
 std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueue>& queue, int64_t cursor) {
   if (cursor < queue->progress.cursor()) queue->queue.NoteRewind(cursor);
   std::unique_ptr<SubscribedQueue> anew = MakeQueue(queue->subscription, queue->queue, cursor);
-  anew->own_start_ = queue->own_start_;
   anew->counted_out_ = queue->counted_out_;
   anew->basis = queue->basis;
   anew->reset_mark = queue->reset_mark;
@@ -434,11 +436,9 @@ std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueu
   return std::exchange(queue, std::move(anew));
 }
 
-void Consumers::BeginAgain(Subscription& own, absl::FunctionRef<void(SubscribedQueue&)> begin) {
-  for (std::unique_ptr<SubscribedQueue>& queue : own.queues_.all_) {
-    Renew(queue, queue->own_start_);
-    begin(*queue);
-    on_restored_(*queue);
+void Consumers::BeginAgain(Subscription& own, absl::FunctionRef<bool(SubscribedQueue&)> begin) {
+  for (const auto& queue : own.queues()) {
+    if (begin(*queue)) on_restored_(*queue);
   }
 }
 

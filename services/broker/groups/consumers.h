@@ -130,9 +130,8 @@ class Consumers {
   // Looks which instances of broadcast groups are here, and removes those whose time is over. `save` is called where what is kept of one says
   // too little about how lately it was here.
   Ended SweepInstances(absl::FunctionRef<void(SubscribedQueue&)> save);
-  BroadcastStarts& broadcast_starts() { return *broadcast_starts_; }
-  // Gives a client of a broadcast group new progress in each queue, at its own start. `begin` may then Restore() another one.
-  void BeginAgain(Subscription& own, absl::FunctionRef<void(SubscribedQueue&)> begin);
+  // For the new place of a broadcast client. `begin` may Restore() other progress in each queue, and returns whether it has.
+  void BeginAgain(Subscription& own, absl::FunctionRef<bool(SubscribedQueue&)> begin);
   void Restore(SubscribedQueue& queue, const index::QueueProgress& progress);
   void ForEachOfInstance(const std::string& group, uint64_t instance, absl::FunctionRef<void(Subscription&)> visit);
   BroadcastInstances& instances() { return instances_; }

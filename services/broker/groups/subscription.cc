@@ -35,7 +35,6 @@ void SubscribedQueue::ResetTo(const ShardContext& context, int64_t offset, index
       offset > progress.cursor() ? offset : std::min(offset, reset_mark.offset().value_or(progress.counts().began));
   progress.MoveTo(offset, of_passed);
   dismissals.CutAt(offset);
-  own_start_ = offset;
   reset_mark = ResetMark(context.term, context.serials, skipped_below);
 }
 

@@ -49,7 +49,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   retries: [
     "{topic} 的消息需要重试：消费者处理失败或未确认。",
-    "请查看消费者日志中的错误。最后一次重试失败后，消息会转为死信；广播消费者组则会放弃该消息。",
+    "请查看消费者日志中的错误。最后一次重试失败后，消息会转为死信。",
   ],
   stalled: [
     "消费者在线，但没有完成 {topic} 的任何消息。",
@@ -186,7 +186,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   giving_up: [
     "{group} 的客户端在最后一次重试失败后放弃了 {topic} 的消息：目前共 {messages} 条，最近一次在 {duration}前。",
-    "请查看消费者日志中的错误。广播消费者组没有死信。",
+    "请查看消费者日志中的错误。这些消息已转为死信，`fulmarctl dlq redrive {group}` 会把它们重新发送到原主题。",
   ],
   more_topics: ["另有 {problems} 个主题问题未列出。", "消费者组列表会显示每个正在丢失消息的组。"],
   backlog_overdue: [
