@@ -200,8 +200,26 @@ struct ApplyArguments {
   bool prune = false;
 };
 
-// Names or deletes what the cluster has beyond an exact file. Subscriptions go first, while their groups and topics exist.
-absl::Status HandleExtras(Session& session, bool json, bool prune, const WordsById& extras) {
+// Takes the subscriptions out of `extras` that are not deleted by themselves. One whose group or topic goes ends with
+// that, and comes back with it. One that a client has made is missing from most files, although its group needs the progress.
+absl::Status SpareSubscriptions(Session& session, bool prune, WordsById& extras) {
+  if (std::ranges::none_of(extras, [](const auto& extra) { return extra.first[0] == "subscription"; })) return absl::OkStatus();
+  FULMAR_ASSIGN_OR_RETURN(const auto all, SubscriptionsOf(session, "", ""));
+  const auto goes = [&extras](const std::vector<std::string>& id) { return extras.contains(id) && !IsFulmarsOwn(id); };
+  for (const admin::v1::Subscription& one : all.subscriptions()) {
+    const std::vector<std::string> id = {"subscription", one.group(), one.topic()};
+    if (goes({"group", one.group()}) || goes({"topic", one.topic()})) {
+      extras.erase(id);
+    } else if (one.origin() != admin::v1::Subscription::OPERATOR && extras.erase(id) > 0 && prune) {
+      std::cerr << absl::StrJoin(id, " ") << " stays, because a client has made it; `fulmarctl subscription delete` ends it\n";
+    }
+  }
+  return absl::OkStatus();
+}
+
+// Names or deletes what the cluster has beyond an exact file.
+absl::Status HandleExtras(Session& session, bool json, bool prune, WordsById extras) {
+  FULMAR_RETURN_IF_ERROR(SpareSubscriptions(session, prune, extras));
   absl::Status first;
   for (const char* const kind : {"subscription", "group", "topic"}) {
     for (const auto& [id, unused] : extras) {
@@ -237,7 +255,7 @@ absl::Status Apply(Session& session, const ApplyArguments& arguments, bool json)
     std::cerr << words[0] << " " << name.Scalar() << ": " << done.message() << " (line " << name.Mark().line + 1 << ")\n";
   }
   FULMAR_RETURN_IF_ERROR(applied.End(arguments.path));
-  return HandleExtras(session, json, arguments.prune, extras);
+  return HandleExtras(session, json, arguments.prune, std::move(extras));
 }
 
 absl::Status Export(Session& session, const bool& without_shards, bool /*json*/) {
@@ -254,7 +272,7 @@ void AddApplyCommand(CLI::App& app, Invocation& invocation) {
   apply->add_option("FILE", arguments.path, "YAML: {topics: {orders: {type: normal, queues: 8}}, groups: {billing: {max-attempts: 5}}, subscriptions: {billing: {orders: {}}}}; the keys are the options of create")
       ->required()
       ->check(CLI::ExistingFile);
-  apply->add_flag("--prune", arguments.prune, "With an export: also delete the topics, groups and subscriptions that it lacks, with their messages and progress");
+  apply->add_flag("--prune", arguments.prune, "With an export: also delete the topics, groups and subscriptions that it lacks, with their messages and progress. Subscriptions that clients have made stay, unless their group or topic goes");
 
   CLI::App* write = app.add_subcommand("export", "Print all topics, groups and subscriptions as a file for apply");
   write->add_flag("--without-shards", Runs(*write, invocation, Export), "Leave out the shards of the topics, for a cluster whose shards have other names");
