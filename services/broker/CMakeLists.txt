@@ -138,6 +138,10 @@ fulmar_library(fulmar_broker HOT
     # What somebody waits for.
     retention/awaited_messages.cc
     retention/overdue_backlogs.cc
+    # Sends that a gateway repeats.
+    send/repeated_sends.cc
+    # Subscriptions that are brought back.
+    groups/resumed_progress.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)
 
 # Each class by itself.

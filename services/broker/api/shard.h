@@ -77,6 +77,8 @@ struct SendCommand {
   std::shared_ptr<SendChain> chain = nullptr;
   uint64_t number_in_chain = 0;
   std::optional<SendFence> fence = std::nullopt;
+  // Set if a gateway repeats the send, which has no chain then: an attempt that it passed on so long ago, or later, may be stored.
+  std::optional<absl::Duration> first_passed_ago = std::nullopt;
 };
 struct SendOutcome {
   absl::Status status;

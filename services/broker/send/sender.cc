@@ -210,6 +210,13 @@ void Sender::Send(SendCommand&& command, Done<std::vector<SendOutcome>> done) {
   });
 }
 
+void Sender::SendOnce(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done) {
+  if (!repeats_.Concerns(topic, command)) return SendTo(topic, std::move(command), std::move(done));
+  // Its producer can be asked about the half message, also if an earlier leader has stored that.
+  if (command.type == sent_as::kTransaction) producers_.Add(clients_.Touch(command.client, context_.NowMs()), command.topic, Producers::Because::kSentHalf);
+  repeats_.Enter(topic, std::move(command), std::move(done));
+}
+
 void Sender::SendTo(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done) {
   const absl::Duration now = context_.env.clock.Steady();
   // It waited for a leader, for its topic or for its turn, and its client counts it as failed by now.
@@ -219,7 +226,8 @@ void Sender::SendTo(Topic& topic, SendCommand&& command, Done<std::vector<SendOu
   }
   if (absl::Status elsewhere = CheckTakes(topic, context_.options.name, NeedsHomeShard(topic, command)); !elsewhere.ok()) {
     context_.observer().OnSendRefused(command.messages.size());
-    return std::move(done)(std::move(elsewhere));
+    // A gateway keeps its repeat with this shard until it hears this.
+    return std::move(done)(command.first_passed_ago ? WithReason(std::move(elsewhere), Reason::kTopicOnOtherShards) : std::move(elsewhere));
   }
   if (command.fence) {
     const uint64_t place = ClientHash(context_.options.name) ^ (static_cast<uint64_t>(context_.term.value) << 40) ^ topic.definition.version;

@@ -84,3 +84,6 @@ fulmar_test(shard_held_test HOT
   DEPS fulmar_shard_world)
 
 fulmar_bench(shard_bench SRCS shard_bench.cc DEPS fulmar_shard_world)
+
+# Sends that a gateway repeats.
+fulmar_test(repeated_sends_test SRCS ../send/repeated_sends_test.cc DEPS fulmar_shard_world)
