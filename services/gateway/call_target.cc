@@ -12,7 +12,7 @@
 namespace fulmar::gateway {
 namespace {
 
-constexpr FieldPath kMessageGroup = {1, 3, 17};  // of the first message
+constexpr FieldPath kMessageGroup = {1, 3, 17}, kBornAt = {1, 3, 7};  // of the first message
 
 std::string ShardOf(ShardIn where, std::string_view text) {
   switch (where) {
@@ -44,10 +44,12 @@ std::string_view FieldAt(std::string_view bytes, const FieldPath& path) {
 CallTarget TargetOf(const PassedMethod& method, std::string_view request, std::string_view name_space) {
   const std::string_view topic = FieldAt(request, method.topic);
   const std::string_view own_space = FieldAt(topic, {1}), name = FieldAt(topic, {2});
+  const bool is_send = method.name == std::string_view("SendMessage");
   return {.shard = ShardOf(method.shard_in, FieldAt(request, method.shard)),
           .topic = v2edge::WholeName(v2edge::EffectiveNamespace(own_space, name_space), name),
           .message_group = method.shard_in == ShardIn::kNothing ? std::string(FieldAt(request, kMessageGroup)) : "",
-          .is_send = method.name == std::string_view("SendMessage")};
+          .is_send = is_send,
+          .lacks_birth = is_send && FieldAt(request, kBornAt).empty()};
 }
 
 }  // namespace fulmar::gateway

@@ -42,7 +42,7 @@ struct PassedMethod {
 //
 // A leader may have done what a call asked for, and be gone before it said so. The next one then gets the call again, as it would from the client
 // itself, which repeats what failed; so each has to bear that:
-//   SendMessage               is stored twice: at least once is what is promised. A half message that nobody knows is asked about and ended
+//   SendMessage               is marked and stays with its shard, whose leader looks for it in the end of the log (broker::RepeatedSends)
 //   ReceiveMessage            what the lost answer held comes again when its invisible time is over, to ordered groups at once (attempt id)
 //   AckMessage, ChangeInvisibleDuration
 //                             if the first one is known to the new leader, the handle is used up: INVALID_RECEIPT_HANDLE, at which push consumers
@@ -79,6 +79,7 @@ struct CallTarget {
   std::string topic;  // whole name
   std::string message_group;  // of a message to send
   bool is_send = false;
+  bool lacks_birth = false;  // The first message to send does not say when it was made.
 };
 
 // Reads no more of the bytes than that. `name_space`: of the call's metadata.

@@ -116,7 +116,8 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
     classic::Frame request;
     classic::Reply reply;
     absl::Duration since;
-    bool is_sent = false;
+    bool is_sent = false;   // on the present stream, and not refused
+    bool was_sent = false;  // at any time
   };
 
   absl::Duration Now() const { return all_.clock_.Steady(); }
@@ -179,7 +180,10 @@ class ClassicLine final : public std::enable_shared_from_this<ClassicLine> {
 
   void Send(Waiting& waiting) {
     waiting.is_sent = true;
-    Write(ToPassed(waiting.request));
+    Passed passed = ToPassed(waiting.request);
+    if (std::exchange(waiting.was_sent, true))
+      passed.set_first_passed_ms_ago(static_cast<uint64_t>(absl::ToInt64Milliseconds(Now() - waiting.since)));
+    Write(passed);
   }
 
   void TryLater() {

@@ -21,7 +21,7 @@ inline bool IsAboutLocks(const classic::Frame& request) {
 
 // Passes on what RocketMQ's classic clients say to a registry, as if each had connected to the shard itself. A client
 // has a line of its own to the leader of each shard that it uses. When another one leads, it gets the client's last
-// heartbeat and whatever is not answered yet; so a message can be stored twice, as when a producer repeats a send.
+// heartbeat and whatever is not answered yet; such a repeat is marked, so that no send is stored twice.
 // Borrows: the shards, the clock, and the loop, on which everything but the constructor runs.
 class ClassicClients {
  public:

@@ -41,8 +41,8 @@ class Broker final : public classic::ConsumerWatcher {
       if (holds) return held_.push_back(std::move(reply));
       std::move(reply)({.code = classic::kSuccess, .remark = name_, .fields = {}, .body = std::string(100'000, 'x')});
     });
-    calls_.Add(classic::kSendMessage, [this](const classic::Call&, classic::Reply reply) {
-      Note("send");
+    calls_.Add(classic::kSendMessage, [this](const classic::Call& call, classic::Reply reply) {
+      Note(call.request.first_passed_ago ? "repeated send" : "send");
       if (holds) return held_.push_back(std::move(reply));
       std::move(reply)({.code = leads ? classic::kSuccess : classic::kServiceNotAvailable,
                         .remark = name_,
@@ -199,6 +199,7 @@ TEST_F(ClassicClientTest, ANewLeaderHearsWhoIsThereAndGetsWhatWasNotAnswered) {
   EXPECT_EQ(Await(*send).remark, "second");
   EXPECT_EQ(Await(*pull).code, classic::kPullNotFound);  // the client asks again, with all its time before it
   second_.Await("heartbeat");
+  second_.Await("repeated send");
   first_.Await("gone");
 }
 

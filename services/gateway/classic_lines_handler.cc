@@ -58,6 +58,7 @@ class ClassicLinesHandler::Line final : public common::ServerStream<Passed, Pass
       session_->TakeAnswer(*std::move(frame));
       return absl::OkStatus();
     }
+    if (heard_.has_first_passed_ms_ago()) frame->first_passed_ago = absl::Milliseconds(heard_.first_passed_ms_ago());
     session_->TakeForm(*frame);
     calls_.Serve(session_, *std::move(frame),
                  [session = session_](classic::Frame answer) { session->Answer(std::move(answer)); });

@@ -14,6 +14,7 @@
 #include "services/broker/state/receipt_handle.h"
 #include "services/broker/testing/every_call_client.h"
 #include "services/broker/testing/messaging_test_server.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::gateway {
 namespace {
@@ -443,6 +444,60 @@ TEST_F(GatewayTest, ASendToAFrozenLeaderGoesToTheOneThatTakesOver) {
 
   EXPECT_EQ(response.status().code(), pb::OK) << response.status().message();
   EXPECT_THAT(shard_.Peek([](auto& s) { return s.sends.size(); }), 1);
+}
+
+TEST_F(GatewayTest, ASendThatMayBeStoredIsMarkedAndStaysWithItsShard) {
+  FrozenBroker frozen;
+  Announce("shard-0", frozen.port(), 2);
+  pb::SendMessageResponse response;
+  std::thread producer([&] { response = Send(ExampleMessage()); });
+  frozen.WaitForACall();
+  OtherBroker other;
+  Announce("shard-1", other.port());
+  shard_.Peek([](auto& s) { s.send_error = errors::HaNotAvailable("it begins"); });
+
+  Announce("shard-0", server_->port(), 3);
+  WaitUntilACallWaits();
+  shard_.Peek([](auto& s) { s.send_error = absl::OkStatus(); });
+  producer.join();
+
+  EXPECT_EQ(response.status().code(), pb::OK) << response.status().message();
+  EXPECT_EQ(other.shard.Peek([](auto& s) { return s.sends.size(); }), 0);
+  EXPECT_TRUE(shard_.Peek([](auto& s) { return s.sends.back().first_passed_ago.has_value(); }));
+}
+
+TEST_F(GatewayTest, ASendLeavesTheShardThatHasLookedForItAndTakesItsTopicNoMore) {
+  FrozenBroker frozen;
+  Announce("shard-0", frozen.port(), 2);
+  pb::SendMessageResponse response;
+  std::thread producer([&] { response = Send(ExampleMessage()); });
+  frozen.WaitForACall();
+  OtherBroker other;
+  Announce("shard-1", other.port());
+  shard_.Peek([](auto& s) { s.send_error = WithReason(errors::HaNotAvailable("it has left"), Reason::kTopicOnOtherShards); });
+
+  Announce("shard-0", server_->port(), 3);
+  producer.join();
+
+  EXPECT_EQ(response.status().code(), pb::OK) << response.status().message();
+  EXPECT_FALSE(other.shard.Peek([](auto& s) { return s.sends.at(0).first_passed_ago.has_value(); }));
+}
+
+TEST_F(GatewayTest, AMessageWithoutATimeOfBirthHasTheSameOneInEachAttempt) {
+  pb::Message message = ExampleMessage();
+  message.mutable_system_properties()->clear_born_timestamp();
+  shard_.Peek([](auto& s) { s.send_error = errors::SlavePersistenceTimeout("it leads no more"); });
+  std::thread producer([&] { Send(message); });
+  WaitUntilACallWaits();
+
+  shard_.Peek([](auto& s) { s.send_error = absl::OkStatus(); });
+  producer.join();
+
+  shard_.Peek([](auto& s) {
+    EXPECT_FALSE(s.sends.front().first_passed_ago.has_value());
+    EXPECT_TRUE(s.sends.back().first_passed_ago.has_value());
+    EXPECT_EQ(s.sends.front().messages.at(0).record.Flat(), s.sends.back().messages.at(0).record.Flat());
+  });
 }
 
 TEST_F(GatewayTest, OtherShardsTakeWhatHasNoHome) {

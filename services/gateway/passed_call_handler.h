@@ -104,6 +104,7 @@ class PassedCall : public common::ServerReactor, public std::enable_shared_from_
   PassedCalls& all() const { return all_; }
   const PassedMethod& method() const { return method_; }
   const CallTarget& target() const { return target_; }
+  absl::Duration started() const { return started_; }
   const ShardsClient::Leader& asked() const { return asked_; }  // the last one
 
  private:

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "apache/rocketmq/v2/definition.pb.h"
+#include "services/broker/edge/passing_wire.h"
 #include "services/broker/edge/wire_replies.h"
 #include "services/common/base/errors.h"
 
@@ -25,10 +26,22 @@ void PassedUnary::Ask(const ShardsClient::Leader& leader, absl::Duration timeout
     if (other.shard != leader.shard) AskOne(other, timeout);
 }
 
+absl::StatusOr<ShardsClient::Leader> PassedUnary::Find(std::string_view last_choice) {
+  return doubted_shard_.empty() ? PassedCall::Find(last_choice) : all().shards.Find({.shard = doubted_shard_});
+}
+
 void PassedUnary::AskOne(const ShardsClient::Leader& leader, absl::Duration timeout) {
-  silent_.push_back(PassTo(leader, timeout, [this, name = leader.name](ShardCall& shard) {
+  if (target().lacks_birth && !born_) born_ = all().clock.Now();
+  broker::Passing passing{.born = born_, .first_passed_ago = std::nullopt};
+  if (!doubted_shard_.empty()) passing.first_passed_ago = all().clock.Steady() - started();
+  auto wake = [this, name = leader.name](ShardCall& shard) {
     if (shard.end().has_value()) OnShardEnd(shard, name);
-  }));
+  };
+  silent_.push_back(PassTo(leader, timeout, std::move(wake), broker::EncodePassing(passing)));
+}
+
+void PassedUnary::Doubt() {
+  if (target().is_send) doubted_shard_ = asked().shard;
 }
 
 void PassedUnary::OnShardEnd(ShardCall& shard, std::string_view name) {
@@ -38,11 +51,15 @@ void PassedUnary::OnShardEnd(ShardCall& shard, std::string_view name) {
   for (const std::shared_ptr<ShardCall>& other : std::exchange(silent_, {})) other->Ignore();  // they are to be told all the same
   absl::Status error = answered ? ErrorIn(shard.front()) : ErrorOf(*shard.end(), name);
   if (answered && error.ok() && target().shard.empty()) error = WrongShardIn(shard.front());
-  if (error.ok()) Reply(*shard.Next());
-  else Fail(error);
+  if (error.ok()) return Reply(*shard.Next());
+  if (answered ? broker::wire::CodeIn(shard.front()) == apache::rocketmq::v2::SLAVE_PERSISTENCE_TIMEOUT : !shard.was_unheard()) Doubt();
+  // The shard has looked in vain, and takes no more messages of the topic.
+  if (answered && broker::wire::ReasonIn(shard.front()) == Reason::kTopicOnOtherShards) doubted_shard_.clear();
+  Fail(error);
 }
 
 void PassedUnary::Leave() {
+  if (!silent_.empty()) Doubt();
   for (const std::shared_ptr<ShardCall>& shard : std::exchange(silent_, {})) shard->Leave();
 }
 

@@ -96,6 +96,7 @@ absl::Status MoveMessage(v1::NewMessage& from, absl::Time now, v2::Message& to) 
   to.mutable_user_properties()->swap(*from.mutable_properties());
   v2::SystemProperties& system = *to.mutable_system_properties();
   system.set_message_id(from.message_id().empty() ? NewMessageId() : from.message_id());
+  *system.mutable_born_timestamp() = v2edge::ToProto(now);  // It tells two sends with one id and body apart.
   system.set_tag(from.tag());
   system.mutable_keys()->Swap(from.mutable_keys());
   system.set_message_group(from.message_group());

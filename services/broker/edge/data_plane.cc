@@ -8,6 +8,7 @@
 #include "services/broker/api/delivered_handle.h"
 #include "services/broker/edge/client_of.h"
 #include "services/broker/edge/packed_bodies.h"
+#include "services/broker/edge/passing_wire.h"
 #include "services/broker/edge/wire_replies.h"
 #include "services/broker/state/message_record.h"
 #include "services/common/base/errors.h"
@@ -81,6 +82,13 @@ absl::StatusOr<AckCommand> ToAckCommand(const wire::AckRequest& request, const v
 }
 
 absl::Status Malformed(std::string_view message) { return absl::InvalidArgumentError(absl::StrCat("the bytes are no ", message)); }
+
+void GiveTimeOfBirth(absl::Time born, wire::SendRequest& request) {
+  const timespec parts = absl::ToTimespec(born);
+  for (wire::MessageFields& message : request.messages) {
+    if (!message.born.has_value()) message.born = wire::TimeView{parts.tv_sec, static_cast<int32_t>(parts.tv_nsec)};
+  }
+}
 
 std::string_view FenceIn(std::string_view send_request) {
   for (::fulmar::wire::Reader in(send_request); in.Next();) {
@@ -164,7 +172,11 @@ DataPlane::UnaryReply DataPlane::MeasuredSend(const v2edge::CallInfo& call, cons
 
 void DataPlane::Send(const v2edge::CallInfo& call, common::SharedBytes request, UnaryReply reply) {
   send_request_.Clear();
-  const bool is_parsed = wire::ParseSendRequest(request.view(), send_request_);
+  Passing passing;
+  const bool is_parsed = wire::ParseMessagesOf(request.view(), send_request_, [&passing](::fulmar::wire::Reader other) {
+    if (other.field() == kPassingOfOfficialSend && other.Is(::fulmar::wire::WireType::kBytes)) passing = DecodePassing(other.bytes());
+  });
+  if (passing.born) GiveTimeOfBirth(*passing.born, send_request_);
   reply = MeasuredSend(call, send_request_.messages.empty() ? wire::ResourceView() : send_request_.messages.front().topic, std::move(reply));
   if (!is_parsed) return std::move(reply)(Malformed("SendMessageRequest"));
   if (const absl::Status client = CheckClient(call); !client.ok()) return std::move(reply)(wire::EncodeStatus(client));
@@ -176,6 +188,7 @@ void DataPlane::Send(const v2edge::CallInfo& call, common::SharedBytes request, 
     if (!read.ok()) return std::move(reply)(wire::EncodeStatus(read));
   }
   command->remaining = call.remaining;
+  command->first_passed_ago = passing.first_passed_ago;
   sends_.Send(*std::move(command), [this, reply = std::move(reply)](absl::StatusOr<std::vector<SendOutcome>> outcome) mutable {
     loop_.Post([reply = std::move(reply), outcome = std::move(outcome)]() mutable { std::move(reply)(wire::EncodeSendResponse(outcome)); });
   });

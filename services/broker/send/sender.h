@@ -13,6 +13,7 @@
 #include "services/broker/retention/capacity.h"
 #include "services/broker/base/client_table.h"
 #include "services/broker/send/dedup.h"
+#include "services/broker/send/repeated_sends.h"
 #include "services/broker/send/send_fences.h"
 #include "services/broker/send/send_turns.h"
 #include "services/broker/held/producers.h"
@@ -32,7 +33,10 @@ class Sender {
 
   void Send(SendCommand&& command, Done<std::vector<SendOutcome>> done);
   // The sends that wait for their turn get `why`.
-  void Stop(const absl::Status& why) { turns_.Stop(why); }
+  void Stop(const absl::Status& why) {
+    turns_.Stop(why);
+    repeats_.Stop(why);
+  }
 
   // Puts one record at the end of a queue of `topic`; `done` as the log's durability says, with the place it got in the queue.
   using Placed = Dedup::Place;
@@ -47,6 +51,8 @@ class Sender {
 
  private:
   struct Batch;
+  // The send has had its turn, so all earlier ones of its topic have come here.
+  void SendOnce(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done);
   void SendTo(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done);
   // What was admitted goes into its queues, if the topic takes such messages and has room.
   void Place(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done);
@@ -72,7 +78,8 @@ class Sender {
   Dedup& dedup_;
   Capacity& capacity_;
   SendFences fences_;
-  SendTurns turns_{context_, [this](Topic& topic, SendCommand&& command, SendTurns::Answer done) { SendTo(topic, std::move(command), std::move(done)); }};
+  SendTurns turns_{context_, [this](Topic& topic, SendCommand&& command, SendTurns::Answer done) { SendOnce(topic, std::move(command), std::move(done)); }};
+  RepeatedSends repeats_{context_, [this](Topic& topic, SendCommand&& command, RepeatedSends::Answer done) { SendTo(topic, std::move(command), std::move(done)); }};
 };
 
 }  // namespace fulmar::broker

@@ -1,6 +1,7 @@
 #include "services/classic/base/record_convert.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -9,6 +10,7 @@
 #include "services/broker/state/message_channel.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/message_retries.h"
+#include "services/broker/state/passed_call.h"
 #include "services/classic/base/timing.h"
 #include "services/classic/wire/message_id.h"
 #include "services/classic/wire/stored_message.h"
@@ -98,7 +100,33 @@ struct Placed {
   int32_t priority;
 };
 
-// As the gRPC edge writes it, and field 1000. Returns where the MD5 will be.
+// Tells a passed request from all others that its host makes in the same millisecond.
+int64_t CallOf(const SentMessage& sent) {
+  return (int64_t{static_cast<uint32_t>(sent.passed.request)} << 16) | static_cast<uint16_t>(sent.born_host.port);
+}
+
+// Gives the same numbers for the same text.
+class NumbersOfText final : public common::Random {
+ public:
+  explicit NumbersOfText(std::string text) : text_(std::move(text)) {}
+  uint64_t Next() override { return broker::ClientHash(text_ += '+'); }
+  void Fill(void* out, size_t size) override {
+    std::generate_n(static_cast<char*>(out), size, [this] { return static_cast<char>(Next()); });
+  }
+
+ private:
+  std::string text_;
+};
+
+// Each leader must give a passed message the same id, or it could not find the first attempt of a repeat.
+std::string IdForSent(const SentMessage& sent, absl::Time now, common::Random& random) {
+  if (sent.passed.request == 0 || sent.born_ms <= 0) return MakeUniqueKey(now, random);
+  NumbersOfText numbers(absl::StrCat(sent.passed.shard, " ", sent.born_host.ToText(), " ", CallOf(sent), " ",
+                                     sent.passed.in_batch, " ", sent.born_ms));
+  return MakeUniqueKey(std::min(absl::FromUnixMillis(sent.born_ms), absl::FromUnixSeconds(int64_t{1} << 33)), numbers);
+}
+
+// As the gRPC edge writes it, and fields 1000 and 1002. Returns where the MD5 will be.
 size_t WriteSystemOf(const SentMessage& sent, const Placed& placed, wire::Builder& write) {
   write.BytesIfSet(1, FindProperty(placed.properties, property::kTags));
   for (const absl::string_view key :
@@ -120,6 +148,7 @@ size_t WriteSystemOf(const SentMessage& sent, const Placed& placed, wire::Builde
     write.NumberIfSet(3, sent.sys_flag & (kCompressed | kCompression));
     write.NumberIfSet(4, sent.born_host.port);
   });
+  if (sent.passed.request != 0) write.Number(broker::kPassedCallField, CallOf(sent));
   return md5_at;
 }
 
@@ -158,7 +187,7 @@ absl::StatusOr<RecordToSend> ToUndigestedRecord(const SentMessage& sent, const S
   RecordToSend out;
   FULMAR_ASSIGN_OR_RETURN(out.type, TypeOf(properties, timing));
   out.message.message_id = FindProperty(properties, property::kUniqueKey);
-  if (out.message.message_id.view().empty()) out.message.message_id = MakeUniqueKey(now, random);
+  if (out.message.message_id.view().empty()) out.message.message_id = IdForSent(sent, now, random);
   out.message.priority = SentPriority(properties);
   out.is_plain = out.type == kNormal && out.message.priority == 0;
   const std::string_view channel = FindProperty(properties, property::kChannel);

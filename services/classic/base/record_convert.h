@@ -38,6 +38,14 @@ struct SendLimits {
   DelayLevels levels = DelayLevels::Default();
 };
 
+// Names a message that a registry has passed on. It stays the same when the registry repeats the request, so that the
+// shard can tell that repeat from another send of the same message.
+struct PassedAs {
+  std::string_view shard;
+  int32_t request = 0;  // its number on the client's line to that shard; 0: the message has come in another way
+  int32_t in_batch = 0;
+};
+
 // A message to send, from whichever request. Views into the request.
 struct SentMessage {
   std::string_view body, properties;
@@ -46,6 +54,7 @@ struct SentMessage {
   Host born_host;
   int32_t retries = 0;           // how often it has failed in another cluster
   bool may_have_channel = true;  // Otherwise __LITE_TOPIC is a property like any other, as it is with a bad name.
+  PassedAs passed = {};
 };
 
 // What the shard stores, and the number of its type. A message without an id gets one here.

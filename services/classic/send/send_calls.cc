@@ -116,7 +116,8 @@ class Sender {
                                 .queue = std::max(-1, header.queue),
                                 .messages = {},
                                 .is_classic = true,
-                                .producer_group = header.producer_group};
+                                .producer_group = header.producer_group,
+                                .first_passed_ago = call.request.first_passed_ago};
     if (header.is_batch) {
       FULMAR_ASSIGN_OR_RETURN(const std::vector<BatchEntry> entries, ParseBatch(call.request.body.view()));
       FULMAR_RETURN_IF_ERROR(AddAll(call, header, entries, command));
@@ -196,7 +197,10 @@ class Sender {
                                 .flag = entry.flag,
                                 .sys_flag = header.sys_flag,
                                 .born_ms = header.born_ms,
-                                .born_host = call.session->peer()};
+                                .born_host = call.session->peer(),
+                                .passed = {.shard = core_.shard_name,
+                                           .request = call.session->is_passed_on() ? call.request.opaque : 0,
+                                           .in_batch = static_cast<int32_t>(command.messages.size())}};
       FULMAR_ASSIGN_OR_RETURN(RecordToSend record,
                               ToUndigestedRecord(message, limits_, now, core_.random, scratch_, records));
       FULMAR_RETURN_IF_ERROR(CheckIsHonoured(scratch_.properties));

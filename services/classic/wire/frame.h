@@ -3,10 +3,12 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "services/classic/wire/fields.h"
 #include "services/common/base/bytes.h"
 #include "services/common/base/out_bytes.h"
@@ -46,6 +48,8 @@ struct Frame {
   common::SharedBytes body;
   HeaderForm form = HeaderForm::kJson;
   bool is_mostly_body = false;  // keeping the body keeps little other memory alive
+  // Set in a request that a registry repeats. It comes with the frame, and is no part of its bytes.
+  std::optional<absl::Duration> first_passed_ago = std::nullopt;
 };
 
 // How many bytes follow the first four. Errors: InvalidArgument (too large, or too short to hold a header's length);

@@ -103,7 +103,7 @@ void ShardMetrics::ForEach(TopicSeries& series, const Visit& visit) {
   visit(series.bytes_in, "fulmar_broker_bytes_in_total", "Bytes of messages stored.");
   visit(series.compacted, "fulmar_broker_compacted_total", "Messages that were removed because a later one has the same key.");
   visit(series.removed_early, "fulmar_broker_removed_early_total", "Messages that broker.retention.bytes removed before the retention time of their topic.");
-  visit(series.deduplicated, "fulmar_broker_deduplicated_total", "Repeated messages within a dedup window, which were answered but not stored again.");
+  visit(series.deduplicated, "fulmar_broker_deduplicated_total", "Messages that were repeated within a dedup window or by a gateway, and were answered but not stored again.");
   visit(series.dropped, "fulmar_broker_dropped_total", "Messages that were dropped because the topic was full.");
 }
 

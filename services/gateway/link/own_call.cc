@@ -29,7 +29,7 @@ void OwnCall::Begin(const Head& head) {
   context.SetTimeout(head.timeout);
   auto call = env().dispatcher->OpenLocally(std::move(context), common::kToBroker,
                                             std::static_pointer_cast<OwnCall>(shared_from_this()));
-  if (!call.ok()) return End(absl::UnavailableError(call.status().message()));
+  if (!call.ok()) return EndUnheard(absl::UnavailableError(call.status().message()));
   call_ = *std::move(call);
   if (head.timeout == absl::InfiniteDuration()) return;
   deadline_ = env().loop.After(head.timeout, [this] {

@@ -28,7 +28,8 @@ std::string GrpcTimeoutOf(absl::Duration timeout) {
 }  // namespace
 
 void RemoteCall::Begin(const Head& head) {
-  if (const absl::Status& failure = link_.CheckReachable(); !failure.ok()) return OnEnd(failure);
+  if (const absl::Status& failure = link_.CheckReachable(); !failure.ok())
+    return EndUnheard(absl::UnavailableError(failure.message()));
   const std::string path = absl::StrCat("/", head.service, "/", head.method), timeout = GrpcTimeoutOf(head.timeout);
   security::AccessControl::OwnProof proof;
   if (env().access != nullptr) proof = env().access->SignOwnCall();
@@ -91,6 +92,7 @@ absl::Status RemoteCall::StatusOfAnswer() {
 
 void RemoteCall::OnEnd(const absl::Status& status) {
   const std::shared_ptr<ShardCall> self = std::move(self_);
+  if (was_refused() && absl::IsUnavailable(status)) return EndUnheard(status);
   // A reset, unlike a refusal by a quota, does not say that nothing was stored.
   if (absl::IsResourceExhausted(status)) return End(absl::UnavailableError(status.message()));
   End(status.ok() ? StatusOfAnswer() : status);

@@ -54,6 +54,8 @@ class ShardCall : public std::enable_shared_from_this<ShardCall> {
 
   // gRPC's status, once the call has ended; Unavailable without a connection. Messages may still wait.
   const std::optional<absl::Status>& end() const { return end_; }
+  // Whether it has ended before any handler could see it.
+  bool was_unheard() const { return was_unheard_; }
   // The protocol's code in the trailers of the stream API, or 0.
   int v2_code() const { return v2_code_; }
 
@@ -78,6 +80,10 @@ class ShardCall : public std::enable_shared_from_this<ShardCall> {
   bool has_window() const { return has_window_; }
   void ReadTrailer(std::string_view name, std::string_view value);
   void End(absl::Status status);
+  void EndUnheard(absl::Status status) {
+    was_unheard_ = true;
+    End(std::move(status));
+  }
   void GiveRoom();
   void WakeLater();
 
@@ -86,7 +92,7 @@ class ShardCall : public std::enable_shared_from_this<ShardCall> {
   const Wake wake_;
   MessageRuns messages_;
   bool has_window_;
-  bool is_held_ = false, is_ignored_ = false, wakes_ = false;
+  bool is_held_ = false, is_ignored_ = false, wakes_ = false, was_unheard_ = false;
   int v2_code_ = 0;
   std::optional<absl::Status> end_;
 };
