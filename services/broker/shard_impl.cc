@@ -155,6 +155,7 @@ void ShardImpl::OnChanges() {
   if (phase_ == Phase::kServing) {
     for (const auto& [queue, from] : changes_.moved) removals_.OnMoved(*queue, from);
     duties_->retry_owners.OnChanges(changes_);
+    if (!changes_.subscriptions.empty()) duties_->returning_retries.OnSubscriptions(changes_.subscriptions);
     if (!changes_.renamed_topics.empty() || !changes_.renamed_groups.empty()) ResumeUndeleted();
     for (const auto& [line, due] : changes_.held) {
       if (line == HeldLine::kTimers) duties_->timers.Add(due);

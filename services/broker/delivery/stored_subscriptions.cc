@@ -5,6 +5,7 @@
 #include "services/broker/base/patience.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/group_start.h"
+#include "services/broker/groups/resumed_progress.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::broker {
@@ -221,6 +222,7 @@ Subscription* StoredSubscriptions::GivePlace(const Pair& pair, const Definition&
     FULMAR_LOG_EVERY(absl::Seconds(10), kError, "subscription_without_place", {{"error", entered.status()}});
     return nullptr;
   }
+  ResumeProgress(context_, stored, **entered);
   for (const auto& queue : (*entered)->queues()) changes_.ChangedInBackground(*queue);
   return *entered;
 }
