@@ -162,6 +162,44 @@ void AddLive(const std::vector<SubscriptionDefinition>& rows, const std::string&
   }
 }
 
+// As it would come back.
+SubscriptionDefinition Undeleted(SubscriptionDefinition subscription) {
+  subscription.removed = false;
+  subscription.filters = std::exchange(subscription.remains->filters, {});
+  subscription.filters_set = subscription.remains->filters_set;
+  return subscription;
+}
+
+void AddDeleted(const std::vector<SubscriptionDefinition>& rows, const std::string& topic, absl::Time now,
+                v1::ListSubscriptionsResponse& list) {
+  for (const SubscriptionDefinition& row : rows) {
+    if (!row.CanComeBack(now) || (!topic.empty() && row.topic != topic)) continue;
+    v1::Subscription& one = *list.add_subscriptions() = SubscriptionProto(Undeleted(row));
+    *one.mutable_deleted() = v2edge::ToProto(row.remains->deleted);
+    *one.mutable_kept_until() = v2edge::ToProto(row.remains->kept_until);
+  }
+}
+
+absl::Status HasSubscribedAnew(const SubscriptionDefinition& subscription) {
+  return absl::AlreadyExistsError(absl::StrCat("group '", subscription.group, "' has a subscription to topic '",
+                                               subscription.topic, "'; `fulmarctl group reset` moves its progress"));
+}
+
+void BringBack(index::DefinitionStore& store, const SubscriptionDefinition& deleted, absl::Time now,
+               index::Done<SubscriptionDefinition> done) {
+  if (!deleted.removed) return std::move(done)(HasSubscribedAnew(deleted));
+  if (!deleted.CanComeBack(now)) {
+    return std::move(done)(absl::NotFoundError(
+        absl::StrCat("no deleted subscription of group '", deleted.group, "' to topic '", deleted.topic, "' is kept")));
+  }
+  SubscriptionDefinition wanted = Undeleted(deleted);
+  wanted.created = absl::UnixEpoch();  // So it follows the deletion, at every shard.
+  store.PutSubscription(wanted, [done = std::move(done)](absl::StatusOr<SubscriptionDefinition> stored) mutable {
+    if (stored.ok() && !stored->removed && !stored->remains) return std::move(done)(HasSubscribedAnew(*stored));
+    std::move(done)(std::move(stored));
+  });
+}
+
 void ListSubscriptionsAfter(index::DefinitionStore& store, index::SubscriptionId after,
                             v1::ListSubscriptionsResponse all, index::Done<v1::ListSubscriptionsResponse> done) {
   auto add = [&store, all = std::move(all), done = std::move(done)](const SubscriptionRows& rows) mutable {
@@ -197,9 +235,14 @@ void AdminHandler::CreateSubscription(common::UnaryCall* reply, const v1::Create
   };
   WithStored(definitions_, reply, request->group(), request->topic(), [=, this](SubscriptionAsStored found) {
     SubscriptionDefinition& wanted = found.subscription;
+    if (request->undelete()) {
+      response->set_created(true);
+      return BringBack(definitions_, wanted, clock_.Now(), answer);
+    }
     const bool was_look = std::exchange(wanted.is_look, false);
     if (!std::exchange(wanted.removed, false))
       return was_look ? definitions_.PutSubscription(wanted, answer) : answer(wanted);
+    wanted.remains.reset();
     wanted.created = absl::UnixEpoch();
     wanted.origin = index::SubscriptionOrigin::kOperator;
     wanted.start = start->value_or(index::StartOfSubscription(found.group));
@@ -243,6 +286,7 @@ void AdminHandler::DeleteSubscription(common::UnaryCall* reply, const v1::Delete
                                       v1::DeleteSubscriptionResponse* response) {
   const auto answer = [this, reply, response](const absl::StatusOr<SubscriptionDefinition>& stored) {
     if (EndsWithError(reply, stored.status())) return;
+    if (stored->remains) *response->mutable_kept_until() = v2edge::ToProto(stored->remains->kept_until);
     view_.DescribeGroup(stored->group, AnswerOnceConfirmed(reply, response));
   };
   WithStored(definitions_, reply, request->group(), request->topic(), [this, answer](SubscriptionAsStored found) {
@@ -259,9 +303,10 @@ void AdminHandler::ListSubscriptions(common::UnaryCall* reply, const v1::ListSub
                                      v1::ListSubscriptionsResponse* response) {
   const absl::StatusOr<index::SubscriptionPage> page = PageAskedFor(*request);
   if (EndsWithError(reply, page.status())) return;
-  definitions_.ListSubscriptions(*page, [reply, request, response](const SubscriptionRows& rows) {
+  definitions_.ListSubscriptions(*page, [this, reply, request, response](const SubscriptionRows& rows) {
     if (EndsWithError(reply, rows.status())) return;
-    AddLive(*rows, request->topic(), *response);
+    request->deleted() ? AddDeleted(*rows, request->topic(), clock_.Now(), *response)
+                       : AddLive(*rows, request->topic(), *response);
     if (!rows->empty()) response->set_next_page(absl::StrCat(rows->back().topic_id, ":", rows->back().group));
     reply->Finish(grpc::Status::OK);
   });

@@ -33,7 +33,54 @@ bool DecodeFilter(std::string_view bytes, SubscribedFilter& filter) {
   return in.ok();
 }
 
+std::string EncodeRemains(const SubscriptionRemains& remains) {
+  std::string bytes;
+  wire::Writer out(bytes);
+  out.NumberIfSet(1, absl::ToUnixMicros(remains.deleted));
+  out.NumberIfSet(2, absl::ToUnixMicros(remains.kept_until));
+  for (const SubscribedFilter& filter : remains.filters) out.Bytes(3, EncodeFilter(filter));
+  out.NumberIfSet(4, absl::ToUnixMicros(remains.filters_set));
+  for (const SubscriptionRemains::Position& position : remains.positions) {
+    out.Message(5, [&] {
+      out.BytesIfSet(1, position.shard);
+      out.NumberIfSet(2, position.queue);
+      out.NumberIfSet(3, position.offset);
+    });
+  }
+  out.NumberIfSet(6, static_cast<int64_t>(remains.first_generation));
+  return bytes;
+}
+
+bool DecodeKeptPosition(std::string_view bytes, SubscriptionRemains::Position& position) {
+  wire::Reader in(bytes);
+  while (in.Next()) {
+    const bool is_number = in.Is(wire::WireType::kVarint);
+    if (in.field() == 1 && in.Is(wire::WireType::kBytes)) position.shard = in.bytes();
+    if (in.field() == 2 && is_number) position.queue = static_cast<int32_t>(in.varint());
+    if (in.field() == 3 && is_number) position.offset = static_cast<int64_t>(in.varint());
+  }
+  return in.ok() && position.queue >= 0;
+}
+
+bool DecodeRemains(std::string_view bytes, SubscriptionRemains& remains) {
+  wire::Reader in(bytes);
+  while (in.Next()) {
+    if (in.Is(wire::WireType::kBytes)) {
+      if (in.field() == 3 && !DecodeFilter(in.bytes(), remains.filters.emplace_back())) in.Fail();
+      if (in.field() == 5 && !DecodeKeptPosition(in.bytes(), remains.positions.emplace_back())) in.Fail();
+    } else if (in.Is(wire::WireType::kVarint)) {
+      const absl::Time time = TimeFromMicros(static_cast<int64_t>(in.varint()));
+      if (in.field() == 1) remains.deleted = time;
+      if (in.field() == 2) remains.kept_until = time;
+      if (in.field() == 4) remains.filters_set = time;
+      if (in.field() == 6) remains.first_generation = in.varint();
+    }
+  }
+  return in.ok();
+}
+
 void ReadText(wire::Reader& in, SubscriptionDefinition& subscription) {
+  if (in.field() == 20 && !DecodeRemains(in.bytes(), subscription.remains.emplace())) in.Fail();
   if (in.field() == 1) subscription.group = in.bytes();
   if (in.field() == 3) subscription.topic = in.bytes();
   if (in.field() == 9 && !DecodeFilter(in.bytes(), subscription.filters.emplace_back())) in.Fail();
@@ -116,6 +163,7 @@ std::string Encode(const SubscriptionDefinition& subscription) {
   out.NumberIfSet(10, subscription.removed ? 1 : 0);
   out.NumberIfSet(11, static_cast<int64_t>(subscription.earlier_removed));
   out.NumberIfSet(12, absl::ToUnixMicros(subscription.filters_set));
+  if (subscription.remains) out.Bytes(20, EncodeRemains(*subscription.remains));
   out.NumberIfSet(23, subscription.is_look ? 1 : 0);
   return bytes;
 }

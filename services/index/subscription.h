@@ -4,6 +4,7 @@
 #include <compare>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -38,6 +39,23 @@ enum class SubscriptionOrigin : uint8_t {
   kEarlierProgress = 4,  // the group was reading the topic before subscriptions were stored
 };
 
+// What the offset service keeps of a deleted subscription, so that an operator can bring it back. It needs format
+// version 5. The subscription that is brought back is a new one, which goes on from here.
+struct SubscriptionRemains {
+  struct Position {
+    std::string shard;
+    int32_t queue = 0;
+    int64_t offset = 0;  // Everything below it was done.
+    friend bool operator==(const Position&, const Position&) = default;
+  };
+  absl::Time deleted, kept_until;
+  std::vector<SubscribedFilter> filters = {};
+  absl::Time filters_set = {};
+  std::vector<Position> positions = {};  // Other queues begin at the subscription's start.
+  uint64_t first_generation = 0;         // The retries of this generation and of later ones are its own.
+  friend bool operator==(const SubscriptionRemains&, const SubscriptionRemains&) = default;
+};
+
 // A group reads a topic. The offset service is the authority, and every shard keeps a copy in its log.
 struct SubscriptionDefinition {
   std::string group;
@@ -56,6 +74,10 @@ struct SubscriptionDefinition {
   // `fulmarctl receive` has made it. Nobody has declared it, joined it or acknowledged a message, so it keeps none.
   bool is_look = false;
 
+  // If it is removed, it can come back with these. Otherwise it has come back with them.
+  std::optional<SubscriptionRemains> remains = std::nullopt;
+
+  bool CanComeBack(absl::Time now) const { return removed && remains && now < remains->kept_until; }
   SubscriptionId id() const { return {group, topic_id}; }
   friend bool operator==(const SubscriptionDefinition&, const SubscriptionDefinition&) = default;
 };

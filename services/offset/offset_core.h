@@ -273,6 +273,8 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void TakeFormatOf(const index::ShardLog& claimant) ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
   absl::StatusOr<std::optional<Planned>> PlanSubscription(index::SubscriptionDefinition wanted, DefinitionCounters& counters)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
+  std::optional<index::SubscriptionRemains> RemainsOf(const index::SubscriptionDefinition& subscription, const index::GroupDefinition& group,
+                                                      const index::TopicDefinition& topic) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(common::kShardThread);
 
   // What shards remind us of (offset_reminders.cc).
   struct Reminder;

@@ -94,6 +94,38 @@ void OffsetCore::PutSubscription(SubscriptionDefinition wanted, index::Done<Subs
       WhileRecovering::kAllowed);  // Consumers need them, and shards give them back in this way.
 }
 
+// Broadcast clients and the subscribers of channels have positions of their own, which these cannot describe.
+std::optional<index::SubscriptionRemains> OffsetCore::RemainsOf(const SubscriptionDefinition& subscription,
+                                                                const index::GroupDefinition& group,
+                                                                const index::TopicDefinition& topic) const {
+  if (state_.format_version() < kFormatWithSafeDefaults || options_.deleted.keep <= absl::ZeroDuration() ||
+      group.mode == index::ConsumeMode::kBroadcast || index::SelectsChannels(group, topic))
+    return std::nullopt;
+  const uint64_t generation = state_.subscriptions().GenerationOf(group, topic.topic_id);
+  const absl::Time now = absl::FromUnixMicros(absl::ToUnixMicros(env_.clock.Now()));
+  index::SubscriptionRemains remains{
+      .deleted = now,
+      .kept_until = absl::FromUnixMicros(absl::ToUnixMicros(now + options_.deleted.keep)),
+      .filters = subscription.filters,
+      .filters_set = subscription.filters_set,
+      .first_generation = subscription.remains ? subscription.remains->first_generation : generation};
+  // A queue whose progress is not known here gets no position, so its messages come again.
+  for (const auto& [shard, holder] : holders_) {
+    auto copies = state_.ReadProgress(RowsOfHolder(shard), group.name, topic.topic_id);
+    if (!copies.ok()) continue;
+    for (const index::QueueProgress& progress : index::MergeChanges(*std::move(copies))) {
+      if (progress.generation == generation && progress.instance.empty() && index::LowestOpen(progress) > 0)
+        remains.positions.push_back({.shard = shard, .queue = progress.queue, .offset = index::LowestOpen(progress)});
+    }
+  }
+  constexpr size_t kAroundPosition = 24;
+  size_t bytes = index::Encode(subscription).size();  // The other half is for filters that come later.
+  std::erase_if(remains.positions, [&bytes](const index::SubscriptionRemains::Position& position) {
+    return (bytes += position.shard.size() + kAroundPosition) > index::kMaxSubscriptionBytes / 2;
+  });
+  return remains;
+}
+
 PlanResult OffsetCore::PlanSubscription(SubscriptionDefinition wanted, DefinitionCounters& counters) {
   if (state_.format_version() < kFormatWithSubscriptions) return index::SubscriptionsNeedFinalizing();
   if (state_.format_version() < kFormatWithLastingFilters && wanted.filters_set != absl::UnixEpoch())
@@ -112,6 +144,8 @@ PlanResult OffsetCore::PlanSubscription(SubscriptionDefinition wanted, Definitio
 
   const SubscriptionDefinition* const now = state_.subscriptions().Find(wanted.id());
   if (now != nullptr) wanted.earlier_removed = std::max(wanted.earlier_removed, now->earlier_removed);
+  if (now != nullptr && wanted.removed && wanted.version == index::kAnyVersion)
+    wanted.remains = now->removed ? now->remains : RemainsOf(*now, *group, *topic);
   if (now != nullptr && (now->version > wanted.version || *now == wanted)) return std::nullopt;
   if (const size_t bytes = index::Encode(wanted).size(); bytes > index::kMaxSubscriptionBytes) {
     return errors::BadRequest(absl::StrCat("the filters of group '", wanted.group, "' in topic '", wanted.topic,

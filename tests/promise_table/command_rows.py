@@ -32,6 +32,7 @@ WITHOUT_CONSUMERS = {
         "topic purge",
         "group deleted",
         "group purge",
+        "subscription deleted",
     ],
     "They only read": [
         "topic list",
@@ -248,6 +249,19 @@ def topic_back(c):
 def group_back(c):
     """A group that has come back goes on where it was."""
     back_from_deletion(c, "group", c.group)
+
+
+@ROWS.row("subscription undelete")
+def subscription_back(c):
+    """A subscription that has come back goes on where it was."""
+    c.begin()
+    c.stop()
+    c.send("a", "b")
+    time.sleep(2)  # The acknowledgements of the last 100 ms before the deletion may come again.
+    c.ctl("subscription", "delete", c.group, c.topic, "--force")
+    c.ctl("subscription", "undelete", c.group, c.topic)
+    c.start()
+    c.expect("a", "b")
 
 
 @ROWS.row("shard transfer", shards=1)

@@ -136,10 +136,59 @@ absl::Status DeleteSubscription(Session& session, const SubscriptionArguments& a
   FULMAR_ASSIGN_OR_RETURN(const auto answer, CallAdmin(session, &AdminService::Stub::DeleteSubscription, request));
   backlogs.WarnOfDeletion();
   WarnIfUnconfirmed(answer.unconfirmed());
+  if (!answer.has_kept_until()) std::cerr << "warning: this subscription cannot be brought back\n";
   const ordered_json out = {{"group", arguments.group}, {"topic", arguments.topic}, {"result", "deleted"}};
   std::cout << (json ? out.dump()
                      : absl::StrCat("subscription of ", arguments.group, " to ", arguments.topic, " deleted"))
             << "\n";
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<Subscription>> DeletedSubscriptions(Session& session,
+                                                               const SubscriptionArguments& arguments) {
+  admin::v1::ListSubscriptionsRequest request;
+  request.set_group(arguments.group);
+  request.set_topic(arguments.topic);
+  request.set_deleted(true);
+  std::vector<Subscription> all;
+  do {
+    FULMAR_ASSIGN_OR_RETURN(const auto page, CallAdmin(session, &AdminService::Stub::ListSubscriptions, request));
+    all.insert(all.end(), page.subscriptions().begin(), page.subscriptions().end());
+    request.set_page(page.next_page());
+  } while (!request.page().empty());
+  if (std::ranges::all_of(all, &Subscription::has_kept_until)) return all;
+  return absl::FailedPreconditionError("the server runs an older program, which keeps no deleted subscriptions");
+}
+
+absl::Status ListDeletedSubscriptions(Session& session, const SubscriptionArguments& arguments, bool json) {
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<Subscription> all, DeletedSubscriptions(session, arguments));
+  ordered_json out = ordered_json::array();
+  std::vector<std::vector<std::string>> rows;
+  for (const Subscription& one : all) {
+    const std::string deleted = TimeText(TimeOf(one.deleted())), until = TimeText(TimeOf(one.kept_until()));
+    out.push_back(SubscriptionJson(one));
+    out.back().update({{"deleted", deleted}, {"keptUntil", until}});
+    rows.push_back({one.group(), one.topic(), deleted, until, FiltersText(one)});
+  }
+  std::cout << (json ? out.dump() + "\n" : Table({"GROUP", "TOPIC", "DELETED", "KEPT UNTIL", "FILTERS"}, rows));
+  return absl::OkStatus();
+}
+
+absl::Status UndeleteSubscription(Session& session, const SubscriptionArguments& arguments, bool json) {
+  // An older server would take the request for an ordinary one, and make a new subscription.
+  FULMAR_ASSIGN_OR_RETURN(const std::vector<Subscription> kept, DeletedSubscriptions(session, arguments));
+  FULMAR_ASSIGN_OR_RETURN(const auto live, SubscriptionsOf(session, arguments.group, arguments.topic));
+  if (kept.empty() && live.subscriptions().empty()) {
+    return absl::NotFoundError(absl::StrCat("no deleted subscription of group '", arguments.group, "' to topic '",
+                                            arguments.topic, "' is kept; see `fulmarctl subscription deleted`"));
+  }
+  admin::v1::CreateSubscriptionRequest request;
+  request.set_group(arguments.group);
+  request.set_topic(arguments.topic);
+  request.set_undelete(true);
+  FULMAR_ASSIGN_OR_RETURN(const auto answer, CallAdmin(session, &AdminService::Stub::CreateSubscription, request));
+  WarnIfUnconfirmed(answer.unconfirmed());
+  PrintResult(answer.subscription(), "undeleted", /*with_filters=*/true, json);
   return absl::OkStatus();
 }
 
@@ -232,6 +281,13 @@ void AddSubscriptionCommands(CLI::App& app, Invocation& invocation) {
   CLI::App& remove = *all.add_subcommand("delete", "End a subscription, and delete the group's progress in that topic");
   remove.add_flag("--force", AddGroupAndTopic(remove, Runs(remove, invocation, DeleteSubscription)).force,
                   "Delete it even if clients read the topic. They would subscribe again and get all messages again");
+
+  CLI::App& deleted = *all.add_subcommand("deleted", "List the deleted subscriptions that can still be brought back");
+  Runs(deleted, invocation, ListDeletedSubscriptions);
+
+  CLI::App& undelete =
+      *all.add_subcommand("undelete", "Bring a deleted subscription back with its start, filters and progress");
+  AddGroupAndTopic(undelete, Runs(undelete, invocation, UndeleteSubscription));
 }
 
 }  // namespace fulmar::ctl

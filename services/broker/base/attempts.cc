@@ -59,15 +59,26 @@ bool HasLostSubscription(ShardContext& context, const MessageSource& retry) {
   const uint64_t generation = context.state.subscriptions().GenerationOf(group->definition, topic->definition.topic_id);
   // What a client such as the mirror has sent names no id, and may have come before its group was created.
   if (retry.topic_id == 0 && index::TimeOfVersion(generation) <= group->definition.created) return false;
+  const index::SubscriptionDefinition* const live =
+      context.state.subscriptions().FindLive(group->definition, topic->definition.topic_id);
+  if (live != nullptr && live->remains && retry.generation >= live->remains->first_generation)
+    return false;  // It was brought back.
   // A shard that hears of a deletion late has offered the messages since then to the next subscription already. It
   // does not offer them again, so their retries stay.
   return retry.generation < generation && absl::FromUnixMillis(retry.since_ms) < index::TimeOfVersion(generation);
 }
 
+bool RetriesMayReturn(const ShardContext& context, std::string_view group, uint32_t topic_id) {
+  if (context.state.deleted_topics().contains(topic_id)) return true;
+  const index::SubscriptionDefinition* const stored =
+      context.state.subscriptions().Find({std::string(group), topic_id});
+  return stored != nullptr && stored->CanComeBack(context.env.clock.Now());
+}
+
 std::optional<EarlyEnd> EarlyEndOf(ShardContext& context, const MessageView& message, const MessageSource& source) {
   if (HasLostSubscription(context, source)) {
     EarlyEnd end{.outcome = index::Outcome::kSkipped, .note = ""};
-    if (context.state.deleted_topics().contains(source.topic_id))
+    if (RetriesMayReturn(context, source.group, source.topic_id))
       end.note = EncodeSkip(context, {source.topic_id, {message.topic_id, message.queue}}, message.offset);
     return end;
   }

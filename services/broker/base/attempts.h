@@ -27,6 +27,8 @@ std::string EncodeRetry(ShardContext& context, const MessageView& message, Messa
 MessageSource WithPresentName(ShardContext& context, MessageSource source);
 // Whether the subscription of a retry was deleted, alone or with its topic or group. A later one does not inherit it.
 bool HasLostSubscription(ShardContext& context, const MessageSource& retry);
+// Whether the topic, or the group's subscription to it, is deleted and can still be brought back.
+bool RetriesMayReturn(const ShardContext& context, std::string_view group, uint32_t topic_id);
 
 // Why a message gets no further attempt.
 struct EarlyEnd {

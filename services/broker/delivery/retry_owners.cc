@@ -293,8 +293,8 @@ void RetryOwners::EndDelayed(const BookPtr& book, int64_t id, uint32_t topic_id)
       if (book->stage == Book::Stage::kCounting) book->stage = Book::Stage::kReading;  // It may be in a queue now.
       EndRead(book);
     });
-    // It is skipped in its queue, where ReturningRetries finds it if the topic comes back.
-    if (context_.state.deleted_topics().contains(topic_id)) return held_ends_.Release(*std::move(turn), *held, ended);
+    // It is skipped in its queue, where ReturningRetries finds it if the topic or subscription comes back.
+    if (RetriesMayReturn(context_, book->group, topic_id)) return held_ends_.Release(*std::move(turn), *held, ended);
     held_ends_.Drop(*std::move(turn), *held, DropReason::kTopicDeleted, ended);
   }));
 }

@@ -15,6 +15,27 @@ void ReturningRetries::Start() {
   if (std::exchange(looked_to_, index::kRetriesNotePrefix).empty()) FindJob();
 }
 
+// A subscription that only follows a deleted one gets no retries, but the notes must go before it has retries of its
+// own.
+void ReturningRetries::OnSubscriptions(const std::vector<index::SubscriptionId>& ids) {
+  bool follows_deletion = false;
+  bool has_come_back = false;
+  for (const index::SubscriptionId& id : ids) {
+    const index::SubscriptionDefinition* const stored = context_.state.subscriptions().Find(id);
+    follows_deletion = follows_deletion || (stored != nullptr && stored->earlier_removed != 0);
+    has_come_back = has_come_back || (stored != nullptr && stored->remains.has_value());
+  }
+  if (has_come_back) {
+    // This empty record comes after all notes that are still on their way.
+    life_.Post([this] {
+      context_.log->Append(log::RecordType::kProgressBatch, EncodeProgressBatch({}), log::Durability::kSync,
+                           log::AppendClass::kInternal, life_.Bind([this](const auto&) { Start(); }));
+    });
+  } else if (follows_deletion) {
+    life_.Post([this] { Start(); });
+  }
+}
+
 // Each step looks at one note or one retry.
 void ReturningRetries::GoOn(const absl::Status& last_step) {
   const auto step = [this] { job_ ? ReadNext() : FindJob(); };
@@ -43,6 +64,7 @@ SubscribedQueue* ReturningRetries::QueueOf(const index::RetriesNote& note) {
   // Behind another deletion of the topic, new skips would rely on a note whose removal is on its way.
   const Topic* const topic = context_.state.FindTopic(note.deleted_topic);
   if (group == nullptr || group->deleting || topic == nullptr || topic->deleting) return nullptr;
+  if (RetriesMayReturn(context_, group->definition.name, note.deleted_topic)) return nullptr;
   return &consumers_.QueueOf(consumers_.Ensure(*group, *retries), note.retries.queue);
 }
 
@@ -76,7 +98,7 @@ void ReturningRetries::Store(const index::QueueEntry& entry, std::string_view re
   MessageSource source;
   if (message.ok() && queue != nullptr)
     source = SourceOf(*message, queue->subscription.topic_name(), entry.store_time_ms);
-  if (source.topic_id != job_->note.deleted_topic) {
+  if (source.topic_id != job_->note.deleted_topic || HasLostSubscription(context_, WithPresentName(context_, source))) {
     job_->next = entry.offset + 1;
     return GoOn(absl::OkStatus());
   }

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "services/broker/base/shard_context.h"
 #include "services/broker/delivery/queue_changes.h"
@@ -13,8 +14,8 @@
 
 namespace fulmar::broker {
 
-// Stores the retries of a deleted topic again when that comes back. They share their queue with the group's other
-// retries, so they were skipped meanwhile. A note in the log says where that began (EarlyEnd::note).
+// Stores the retries of a deleted topic or subscription again when that comes back. They share their queue with the
+// group's other retries, so they were skipped meanwhile. A note in the log says where that began (EarlyEnd::note).
 // Crash: the note stays until all are stored, so the next leader repeats the work.
 class ReturningRetries {
  public:
@@ -23,6 +24,8 @@ class ReturningRetries {
 
   // Looks at all notes. Call it again whenever something has come back.
   void Start();
+  // These subscriptions are new or have changed.
+  void OnSubscriptions(const std::vector<index::SubscriptionId>& ids);
 
  private:
   struct Job {
@@ -30,7 +33,7 @@ class ReturningRetries {
     int64_t next = 0, end = 0;
   };
   void FindJob();
-  // The group's progress in the queue of the note. Null: the group or one of the topics is deleted.
+  // The group's progress in the queue of the note. Null: the group, its subscription or one of the topics is deleted.
   SubscribedQueue* QueueOf(const index::RetriesNote& note);
   void ReadNext();
   void Store(const index::QueueEntry& entry, std::string_view record);

@@ -1,0 +1,120 @@
+"""`apply --prune` keeps what clients have subscribed, and a deleted subscription can be brought back."""
+
+import signal
+import time
+
+from classic_consumer import Member
+from harness import case, check, same, until
+from retry_owners import lags, with_retries
+from shards import Shards
+
+NOT_FOUND, CONFLICT = 3, 4
+FILE = "exact: true\ntopics: {t: {queues: 2}}\ngroups: {g: {}}\n"
+
+
+def send(server, prefix, count, *options):
+    bodies = [f"{prefix}-{number}" for number in range(count)]
+    for body in bodies:
+        server.ctl("send", "t", body, *options)
+    return bodies
+
+
+def received(server, count, group="g"):
+    return sorted(one["body"] for one in server.receive("t", group, count))
+
+
+def await_stored_progress():
+    """The acknowledgements of the last 100 ms before a deletion may come again."""
+    time.sleep(2)
+
+
+def subscribed(server):
+    return sorted((one["group"], one["topic"]) for one in server.json("subscription", "list"))
+
+
+@case("prune: a client's subscription stays, and one whose group or topic goes comes back with that", gate=True)
+def _(context):
+    server = context.server()
+    path = context.write("definitions.yaml", FILE)
+    server.ctl("apply", path)
+    server.ctl("topic", "create", "extra")
+    server.ctl("subscription", "create", "g", "extra")
+    send(server, "done", 3)
+    for group in ("g", "gone"):
+        received(server, 3, group)
+    waiting = send(server, "waits", 2)
+    check("subscription g t" not in server.run_ctl("apply", path).stderr, "it is not announced for deletion")
+
+    said = server.run_ctl("apply", path, "--prune")
+
+    same(said.returncode, 0, said.stderr)
+    check("subscription g t stays" in said.stderr, said.stderr)
+    same(subscribed(server), [("g", "t")])
+    server.ctl("group", "undelete", "gone")
+    server.ctl("topic", "undelete", "extra")
+    same(subscribed(server), [("g", "extra"), ("g", "t"), ("gone", "t")])
+    for group in ("g", "gone"):
+        same(received(server, 2, group), waiting, group)
+
+
+@case("undelete: a subscription comes back with its start, filters and progress on every shard", gate=True)
+def _(context):
+    shards = Shards(context, "a", "b")
+    server = shards.registry
+    server.ctl("topic", "create", "t", "--shards", "a,b", "--queues", 2)
+    server.ctl("group", "create", "g")
+    until(lambda: len(shards.places("t")) == 2, 20, "both have the topic")
+    send(server, "before its start", 2, "--tag", "x")
+    server.ctl("subscription", "create", "g", "t", "--from", "latest", "--tag", "x")
+    send(server, "done", 6, "--tag", "x")
+    received(server, 6)
+    waiting = send(server, "waits", 3, "--tag", "x")
+    await_stored_progress()
+    before = server.json("subscription", "list")[0]
+
+    server.ctl("subscription", "delete", "g", "t")
+    same((subscribed(server), lags(server)), ([], {}))
+    waiting += send(server, "meanwhile", 2, "--tag", "x")
+    shards.brokers["a"].stop(signal.SIGKILL)
+    shards.brokers["a"].start()
+    [kept] = server.json("subscription", "deleted")
+    check(kept["group"] == "g" and kept["keptUntil"] > kept["deleted"], kept)
+    server.ctl("subscription", "undelete", "g", "t")
+
+    def told(one):
+        return one["from"], one["origin"], [each["expression"] for each in one["filters"] if each["declared"]]
+
+    same([told(one) for one in server.json("subscription", "list")], [told(before)])
+    until(lambda: lags(server) == {"t": 5}, 20, "what waited and what came since")
+    same(received(server, 5), sorted(waiting))
+    same(server.json("subscription", "deleted"), [])
+    check("has a subscription" in server.ctl("subscription", "undelete", "g", "t", status=CONFLICT), "twice")
+
+
+@case("undelete: a subscription comes back with its retries, also with those that were not due", gate=True)
+def _(context):
+    server = with_retries(context)
+    await_stored_progress()
+    server.ctl("subscription", "delete", "g", "t", "--force")
+    same(lags(server), {"u": 1})
+
+    server.ctl("subscription", "undelete", "g", "t")
+
+    until(lambda: lags(server) == {"t": 2, "u": 1}, 20, "its retries are back")
+    same(sorted(one.body for one in Member(server, "g", ["t", "u"]).consume(3)), [b"due", b"late", b"of u"])
+
+
+@case("undelete: a subscription is not kept beyond its time, beyond a new one, or before format version 5")
+def _(context):
+    for flags in (["--definitions.keep_deleted=1s"], ["--offset.first_format_version=4"], []):
+        server = context.server(*flags)
+        server.ctl("topic", "create", "t")
+        server.ctl("group", "create", "g")
+        server.ctl("subscription", "create", "g", "t")
+        said = server.run_ctl("subscription", "delete", "g", "t").stderr
+        same("cannot be brought back" in said, "format" in str(flags), said)
+        if not flags:
+            server.ctl("subscription", "create", "g", "t")
+
+        until(lambda server=server: server.json("subscription", "deleted") == [], 20, "nothing is kept")
+        server.ctl("subscription", "undelete", "g", "t", status=NOT_FOUND if flags else CONFLICT)
