@@ -41,7 +41,14 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       moves_(context_, consumers_, definitions_, queue_changes_, members_, [this](Subscription& subscription) { delivery_.Wake(subscription); }),
       hold_backs_(context_, consumers_, moves_),
       filters_(context_, consumers_, clients_, members_, queue_changes_, [this](Subscription& subscription) { delivery_.Wake(subscription); },
-               [this](Subscription& subscription) { subscriptions_.Report(subscription); }),
+               [this](Subscription& subscription) { subscriptions_.Report(subscription); },
+               {.is_serving = [this] { return phase_ == Phase::kServing; },
+                .is_in_order = [this](const SubscribedQueue& queue) {
+                  const Subscription& of = queue.subscription;  // a listener that has only just started holds no lock yet
+                  return member_queues_.MayNeedOrder(queue) || (of.topic->definition.has_ordered_listeners && members_.Has(of.group_name()));
+                },
+                .reset = [this](SubscribedQueue& queue, int64_t offset) { pulls_.MoveTo(queue, offset); },
+                .went_back = [this](SubscribedQueue& queue) { pulls_.WentBack(queue); }}),
       subscriptions_(context_, definitions_, consumers_, filters_, queue_changes_,
                      {.go_back = [this](SubscribedQueue& queue, int64_t offset) { pulls_.MoveTo(queue, offset); },
                       .ready = [this](Subscription& subscription) { delivery_.Wake(subscription); }}),

@@ -249,6 +249,7 @@ class ShardInspector final : public Inspector {
     AddRetries(subscription, reading);
     if (detail == Detail::kCounters) return reading;
     reading.has_no_member = HasNoMember(subscription);
+    AddMissed(subscription, reading);
     reading.has_expired =
         reading.oldest && ExpiredByTopic(subscription.topic->definition, absl::ToUnixMillis(*reading.oldest),
                                          absl::ToUnixMillis(context_.env.clock.Now()));
@@ -256,6 +257,16 @@ class ShardInspector final : public Inspector {
       if (taker.IsOfGroup()) reading.filters.push_back(taker.filter.ToString());
     }
     return reading;
+  }
+
+  void AddMissed(const Subscription& subscription, Reading& reading) const {
+    const absl::Time now = context_.env.clock.Now();
+    for (const auto& queue : subscription.queues()) {
+      const std::optional<SkippedMessages::Missed> missed = queue->skipped.missed(now);
+      if (!missed) continue;
+      reading.missed += missed->messages;
+      reading.missed_since = std::min(reading.missed_since, missed->first_stored);
+    }
   }
 
   void AddRetries(const Subscription& subscription, Reading& reading) const {

@@ -88,6 +88,9 @@ void AddReading(const v1::Reading& one, v1::Reading& sum) {
   if (one.has_retries()) AddMessages(one.retries(), *sum.mutable_retries());
   sum.set_has_no_member(sum.has_no_member() && one.has_no_member());
   sum.set_filters_differ(sum.filters_differ() || one.filters_differ());
+  if (one.missed() > 0 && (sum.missed() == 0 || IsBefore(one.missed_since(), sum.missed_since())))
+    *sum.mutable_missed_since() = one.missed_since();
+  sum.set_missed(sum.missed() + one.missed());
   sum.mutable_fronts()->MergeFrom(one.fronts());
   sum.mutable_failing()->MergeFrom(one.failing());
   if (one.has_course()) AddCourse(one.course(), *sum.mutable_course());

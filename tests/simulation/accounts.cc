@@ -108,11 +108,24 @@ bool Accounts::HasEndedAtServer(const Pair& pair, const Place& place) {
   });
 }
 
+int64_t Accounts::OfferSkipped(const Pair& pair, Book& book, const index::Balance& said) {
+  if (said.offered <= book.offered || said.ended[Outcome::kFiltered] == 0) return 0;
+  for (const auto& [place, message] : topics_.at(pair.second).messages) {
+    if (!message.is_gone && !book.waiting.contains(place) && !HasEndedAtServer(pair, place)) Offer(book, place);
+  }
+  const int64_t ended_again = std::max<int64_t>(said.offered - book.offered, 0);
+  book.offered += ended_again;
+  return ended_again;
+}
+
 std::string Accounts::Compare(const Pair& pair, Book& book, const index::Balance& said) {
   const Topic& topic = topics_.at(pair.second);
   // A message can have several reasons to end, and the server may choose.
   index::Outcomes at_most = book.ended, at_least = book.ended;
-  int64_t ended = book.ended.Sum();
+  const int64_t ended_again = OfferSkipped(pair, book, said);
+  using enum Outcome;
+  for (const Outcome how : {kAcknowledged, kDead, kFiltered, kExpired, kDropped}) at_most[how] += ended_again;
+  int64_t ended = book.ended.Sum() + ended_again;
   for (const Place& place : std::set<Place>(book.waiting)) {
     if (!HasEndedAtServer(pair, place)) continue;
     const Message& message = topic.messages.at(place);

@@ -18,6 +18,7 @@ namespace fulmar::simulation {
 
 // A model's own balance of each subscription. It books what clients and operators did. If the server ends a message by
 // itself, the model must know a reason for that: no filter takes it, its time to live is over, or its topic was full.
+// Apart from resets, only a subscription that has skipped messages may offer any again.
 class Accounts {
  public:
   struct Place {
@@ -67,6 +68,8 @@ class Accounts {
   bool HasExpired(const std::string& topic, const Place& place) const;
   void NoteWhatIsGone(const std::string& topic, size_t shard, const broker::GroupQueueState& queue);
   bool HasEndedAtServer(const Pair& pair, const Place& place);
+  // Books what a filter that has come has brought back. Returns how many of these messages have already ended again.
+  int64_t OfferSkipped(const Pair& pair, Book& book, const index::Balance& said);
   std::string Compare(const Pair& pair, Book& book, const index::Balance& said);
 
   GrowingCluster& cluster_;

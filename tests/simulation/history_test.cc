@@ -20,11 +20,12 @@ std::vector<std::string> ProblemsOfLateMessage(bool was_wanted, Term term) {
   return history.problems();
 }
 
-TEST(HistoryTest, OnlyAnotherLeaderMayGoBackToAMessageAndOnlyIfNobodyWantedIt) {
+TEST(HistoryTest, AGroupMayGoBackToAMessageOnlyIfNobodyWantedIt) {
   const auto out_of_turn = testing::ElementsAre("g got p:0: after number 1");
 
   EXPECT_THAT(ProblemsOfLateMessage(/*was_wanted=*/false, Term{2}), testing::IsEmpty());
-  EXPECT_THAT(ProblemsOfLateMessage(/*was_wanted=*/false, Term{1}), out_of_turn);
+  EXPECT_THAT(ProblemsOfLateMessage(/*was_wanted=*/false, Term{1}), testing::IsEmpty());
+  EXPECT_THAT(ProblemsOfLateMessage(/*was_wanted=*/true, Term{1}), out_of_turn);
   EXPECT_THAT(ProblemsOfLateMessage(/*was_wanted=*/true, Term{2}), out_of_turn);
 }
 

@@ -88,6 +88,10 @@ class Inspector {
       std::optional<absl::Time> oldest;
     } retries = {};
     bool selects_channels = false;
+    // With Detail::kAll: what a filter takes, but was skipped too long before it came, and when the first of it was
+    // stored.
+    int64_t missed = 0;
+    absl::Time missed_since = absl::InfiniteFuture();
   };
   struct GroupRow {
     std::string name;

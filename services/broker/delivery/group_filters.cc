@@ -7,6 +7,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/members/member_differences.h"
+#include "services/common/base/error_fields.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
@@ -26,11 +27,6 @@ Takers::Member AsClassic(const ClientRef& client) {
 
 // A receiver that has only named its filter in its settings. It leaves with its client, as other receivers do.
 Takers::Member AsPromised(uint64_t client) { return {.client = client, .is_promised = true}; }
-
-// Each client of a broadcast group has progress of its own, and a retry has passed its filter before.
-bool SharesMessages(const Subscription& subscription) {
-  return subscription.instance == nullptr && !subscription.topic_name().starts_with(index::kRetryPrefix);
-}
 
 void WarnOfOtherFilter(Subscription& subscription, const Filter& filter, std::string_view client_id) {
   for (const Takers::Taker& other : subscription.takers.all()) {
@@ -97,6 +93,13 @@ void ForgetFinished(Subscription& subscription) {
 
 }  // namespace
 
+absl::Status AwaitFilterOfHeartbeat(std::string_view group) {
+  absl::Status wait = errors::TooManyRequests(
+      absl::StrCat("this member of group '", group, "' may have an SQL filter, which comes with its next heartbeat"));
+  wait.SetPayload(kReasonFieldOfClassic, absl::Cord("routine"));  // it ends by itself, so it counts as no refusal
+  return wait;
+}
+
 // ---- who comes
 
 absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const WaitingReceive& receive) {
@@ -153,6 +156,7 @@ absl::Status GroupFilters::Ask(Subscription& subscription, const PullCommand& pu
   subscription.takers.ran_until_ms_ = context_.NowMs();
   CountAsRead(subscription);
   EndUnused(subscription);
+  if (KnownFilterOf(pull) == nullptr && subscription.takers.HasSqlFilter()) return AwaitFilterOfHeartbeat(pull.group);
   return absl::OkStatus();
 }
 
@@ -236,6 +240,7 @@ void GroupFilters::Follow(Subscription& subscription) {
   const bool has_new = takers.all().size() > before;
   EndUnused(subscription);
   if (has_new && !takers.alike()) LookAgain(subscription, {});  // the stored subscription tells the next leader, too
+  catch_up_.Follow(subscription);
 }
 
 void GroupFilters::AddEarlierMembers(Subscription& subscription) {
@@ -287,8 +292,10 @@ absl::StatusOr<uint64_t> GroupFilters::Add(Subscription& subscription, const Wis
   taker->CountUntil(wish.until_ms);
   const uint64_t id = taker->id;
   if (std::exchange(takers.changed_here_, false)) report_(subscription);
-  if (takers.alike()) return id;
-  EndUnused(subscription);
+  const bool has_others = !takers.alike();
+  if (has_others) EndUnused(subscription);
+  catch_up_.Follow(subscription);
+  if (!has_others) return id;
   if (is_new || is_first) LookAgain(subscription, {});
   if (is_new) {
     if (SubscribedQueue* const first = KeeperOfFilters(subscription)) changes_.Changed(*first);
@@ -349,6 +356,7 @@ void GroupFilters::Sweep() {
     EndUnused(subscription);
     ForgetFinished(subscription);
   });
+  catch_up_.Sweep();
 }
 
 void GroupFilters::AwaitSilentClients() {

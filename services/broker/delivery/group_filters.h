@@ -14,6 +14,7 @@
 #include "absl/functional/any_invocable.h"
 #include "services/broker/base/client_table.h"
 #include "services/broker/base/shard_context.h"
+#include "services/broker/delivery/filter_catch_up.h"
 #include "services/broker/delivery/parked_receives.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/filter/filter_cache.h"
@@ -22,10 +23,25 @@
 
 namespace fulmar::broker {
 
+// Each client of a broadcast group has progress of its own, and a retry has passed its filter before.
+inline bool SharesMessages(const Subscription& subscription) {
+  return subscription.instance == nullptr && !subscription.topic_name().starts_with(index::kRetryPrefix);
+}
+
+// Returns null if the client has not said what its filter is.
+inline const Filter* KnownFilterOf(const PullCommand& pull) {
+  using enum PullCommand::FilterIs;
+  return pull.filter_is == kOfReader || pull.filter_is == kOfMember ? &pull.filter : nullptr;
+}
+
+// Makes a client pull again that may have an SQL filter. Clients check tags themselves, but no SQL, and Go's pulls do
+// not say that they have such a filter.
+absl::Status AwaitFilterOfHeartbeat(std::string_view group);
+
 // Decides which filters of a group count (Takers). A filter counts while a member has it, however long that member does
 // not ask for messages. Afterwards, it counts until other members have run for ShardOptions::filter_memory in all, or
 // until an operator sets the filters. Only that ends the filter of a caller without a session. Those that an operator
-// has declared always count.
+// has declared always count. A filter that begins to count gets what was skipped without it (FilterCatchUp).
 //
 //   Member           has its filter from       until
 //   a receiver       its settings or receive   it asks with another one, leaves the group, or is gone (ClientTable)
@@ -47,17 +63,19 @@ class GroupFilters {
   // `wake`: receives of the subscription may find something now. `report`: the filters of this shard have changed.
   GroupFilters(ShardContext& context, Consumers& consumers, const ClientTable& clients, const GroupMembers& members,
                QueueChanges& changes, absl::AnyInvocable<void(Subscription&)> wake,
-               absl::AnyInvocable<void(Subscription&)> report)
+               absl::AnyInvocable<void(Subscription&)> report, FilterCatchUp::Rules for_catching_up)
       : context_(context),
         consumers_(consumers),
         clients_(clients),
         members_(members),
         changes_(changes),
         wake_(std::move(wake)),
-        report_(std::move(report)) {}
+        report_(std::move(report)),
+        catch_up_(context, consumers, changes, std::move(for_catching_up)) {}
 
   // A member asks for messages. Returns its taker. Errors: TooManyRequests (the group has too many filters).
   absl::StatusOr<uint64_t> Ask(Subscription& subscription, const WaitingReceive& receive);
+  // The same error tells a pull without a known filter to ask again, if the group has an SQL filter.
   absl::Status Ask(Subscription& subscription, const PullCommand& pull);
 
   // A receiver has named this filter in its settings. These can be outdated, so it only counts until the first receive.
@@ -114,6 +132,7 @@ class GroupFilters {
   const GroupMembers& members_;
   QueueChanges& changes_;
   absl::AnyInvocable<void(Subscription&)> wake_, report_;
+  FilterCatchUp catch_up_;
   FilterCache compiled_;
   absl::btree_map<Promise, Filter> promised_;  // for subscriptions that do not exist yet
   absl::btree_set<uint64_t> swept_;            // ids of subscriptions with a taker that may end

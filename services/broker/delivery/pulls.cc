@@ -21,8 +21,6 @@ constexpr size_t kScan = 256, kLeastScan = 32;
 constexpr int64_t kScanOverMs = 2000;  // beyond the time that a pull may wait
 constexpr int64_t kStopMs = 1000;      // clients pull again at once after an empty answer
 
-const Filter* KnownFilterOf(const PullCommand& pull) { return pull.filter_is == PullCommand::FilterIs::kUnknown ? nullptr : &pull.filter; }
-
 // False in groups whose members all have the same filter.
 bool MayHaveToStop(const PullCommand& pull, const SubscribedQueue* own) {
   return own != nullptr && own->subscription.instance == nullptr && own->subscription.takers.MayHaveToStop(KnownFilterOf(pull));
@@ -74,6 +72,8 @@ void Pulls::Pull(ReceiveId id, PullCommand command, Done<PullOutcome> done) {
   const SubscribedQueue* const own = member_queues_.Of(command);
   if (own != nullptr) {
     if (absl::Status refused = filters_.Ask(own->subscription, command); !refused.ok()) return std::move(done)(std::move(refused));
+  } else if (command.filter_is == PullCommand::FilterIs::kUnknownInBroadcast) {
+    return std::move(done)(AwaitFilterOfHeartbeat(command.group));
   }
   auto waiting = std::make_unique<Waiting>();
   waiting->queue = (*queue)->id;
@@ -207,12 +207,12 @@ absl::StatusOr<std::vector<index::QueueEntry>> Pulls::Choose(Waiting& pull, cons
     // Receivers or the mirror have ended some messages after the first open one.
     if (own != nullptr && (entry.offset >= own->progress.cursor() ? own->progress.Done(entry.offset) : own->loan.IsInLeap(entry.offset))) continue;
     if (!command.archives && ExpiredByTopic(topic, entry.store_time_ms, wall_ms)) {
-      PassOver(own, entry.offset, Why::kExpired);
+      PassOver(command, own, entry.offset, Why::kExpired);
     } else if (may_stop && !command.filter.takes_all() && MustStop(command, *own, entry.offset, {.tag_hash = entry.tag_hash})) {
       chosen.push_back(entry);  // only the whole message tells
       break;
     } else if (!command.filter.takes_all() && !command.filter.MayMatch(entry.tag_hash) && (!may_stop || chosen.empty())) {
-      PassOver(own, entry.offset, Why::kFiltered);
+      PassOver(command, own, entry.offset, Why::kFiltered);
     } else {
       chosen.push_back(entry);
       if (command.archives) pull.missing_before.push_back(pull.missing);
@@ -225,12 +225,16 @@ absl::StatusOr<std::vector<index::QueueEntry>> Pulls::Choose(Waiting& pull, cons
   return chosen;
 }
 
-void Pulls::PassOver(SubscribedQueue* own, int64_t offset, Why why) {
+void Pulls::PassOver(const PullCommand& pull, SubscribedQueue* own, int64_t offset, Why why) {
   if (own == nullptr || offset < own->progress.cursor()) return;
   const Subscription& subscription = own->subscription;
   const bool filtered = why == Why::kFiltered;
   if (!filtered && own->progress.Done(offset)) return;  // such as a retry that has ended with its subscription
   own->progress.NotePassedOver(offset, filtered ? index::Outcome::kFiltered : index::Outcome::kExpired);
+  if (filtered && SharesMessages(subscription)) {
+    own->skipped.Note(offset, own->subscription.takers, KnownFilterOf(pull), context_.env.clock.Now());
+    progress_.MarkInBackground(*own);  // the member may save its offset only at the next leader
+  }
   context_.trace.Add(filtered ? TraceKind::kFiltered : TraceKind::kExpired, own->queue.id, offset, 0, subscription.group_name(), subscription.client_id());
   if (filtered) return context_.observer().OnFiltered(subscription.topic_name(), subscription.group_name(), 1);
   context_.observer().OnExpired(subscription.topic_name(), subscription.group_name(), 1);
@@ -277,15 +281,15 @@ void Pulls::Finish(uint64_t id) {
       break;
     }
     if (!pull.command.filter.takes_all() && !pull.command.filter.Matches(*message)) {
-      PassOver(own, delivered.offset, Why::kFiltered);
+      PassOver(pull.command, own, delivered.offset, Why::kFiltered);
     } else if (!pull.command.archives && end && end->outcome == index::Outcome::kSkipped) {
       if (own != nullptr && !own->progress.Done(delivered.offset)) own->progress.NotePassedOver(delivered.offset, index::Outcome::kSkipped);
     } else if (!pull.command.archives && end) {
-      PassOver(own, delivered.offset, Why::kExpired);
+      PassOver(pull.command, own, delivered.offset, Why::kExpired);
     } else if (KnownFilterOf(pull.command) == nullptr && own != nullptr &&
                own->subscription.takers.AllRefuse({.tag_hash = message->tag_hash, .view = &*message})) {
       // The client looks at the tags itself. It still gets the message, in case it has a filter that nobody has heard of yet.
-      PassOver(own, delivered.offset, Why::kFiltered);
+      PassOver(pull.command, own, delivered.offset, Why::kFiltered);
       pull.unwanted.push_back(delivered.offset);
       good.push_back(std::move(delivered));
     } else {
@@ -483,6 +487,13 @@ void Pulls::MoveTo(SubscribedQueue& queue, int64_t offset) {
   queue.ResetTo(context_, offset);
   changes_.ChangedInBackground(queue);
   SendMembersToCursor(queue);
+}
+
+void Pulls::WentBack(SubscribedQueue& queue) {
+  SendMembersToCursor(queue);
+  member_queues_.WhenKept([](const absl::Status&) {});  // or the next leader would trust their old offsets
+  moves_.OnReset(queue.subscription);
+  delivery_.Wake(queue.subscription);
 }
 
 void Pulls::SendMembersToCursor(SubscribedQueue& queue) {

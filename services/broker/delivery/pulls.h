@@ -43,6 +43,8 @@ class Pulls {
   void ResetGroupOffset(const std::string& group, const std::string& topic, const ResetOffset& reset, DoneStatus done);
   // A reset of one queue. Pulls that wait there are told to go on at `offset`.
   void MoveTo(SubscribedQueue& queue, int64_t offset);
+  // Messages that a filter had skipped are open again.
+  void WentBack(SubscribedQueue& queue);
   // The queue's cursor was moved, and not by its member.
   void SendMembersToCursor(SubscribedQueue& queue);
 
@@ -86,7 +88,7 @@ class Pulls {
   absl::StatusOr<std::vector<index::QueueEntry>> Choose(Waiting& pull, const Queue& queue, SubscribedQueue* own);
   // Counts a message that the group does not get, as a receive would. `own` may be null.
   enum class Why { kExpired, kFiltered };
-  void PassOver(SubscribedQueue* own, int64_t offset, Why why);
+  void PassOver(const PullCommand& pull, SubscribedQueue* own, int64_t offset, Why why);
   void Finish(uint64_t id);
   void ReadAfterNote(uint64_t id, const EarlyEnd& end);
   // The message at `pull.next` is for other members. The client's offset must not pass it.

@@ -78,6 +78,20 @@ int32_t Filter::CostOf(size_t property_bytes) const {
   return static_cast<int32_t>(sql_->nodes() * std::clamp(property_bytes, kLeastBytes, kMostPropertyBytes) / 3000);
 }
 
+std::optional<Filter> Filter::Beyond(const Filter& other) const {
+  if (other.takes_all() || *this == other) return std::nullopt;
+  if (tags_.empty()) return *this;
+  Filter rest;
+  for (const std::string& tag : tags_) {
+    if (std::binary_search(other.tags_.begin(), other.tags_.end(), tag)) continue;
+    rest.tags_.push_back(tag);
+    rest.tag_hashes_.push_back(TagHash(tag));
+  }
+  if (rest.tags_.empty()) return std::nullopt;
+  SortUnique(rest.tag_hashes_);
+  return rest;
+}
+
 std::string Filter::ToString() const {
   if (sql_ != nullptr) return sql_->expression();
   return takes_all() ? "*" : absl::StrJoin(tags_, " || ");

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,6 +32,8 @@ class Filter {
   bool Matches(const MessageView& message) const;
   // What Matches() can take for a message with so many bytes of properties, in about a microsecond each. 0 for most.
   int32_t CostOf(size_t property_bytes) const;
+  // Returns a filter that takes at least what this one takes and `other` does not. Nullopt: there is no such message.
+  std::optional<Filter> Beyond(const Filter& other) const;
   friend bool operator==(const Filter& a, const Filter& b);
   // "*", "a || b", or the SQL expression: for people, and for Parse().
   std::string ToString() const;

@@ -70,6 +70,11 @@ bool Takers::MaySkip() const {
   return std::ranges::any_of(takers_, [](const Taker& taker) { return !taker.filter.takes_all(); });
 }
 
+bool Takers::HasSqlFilter() const {
+  return std::ranges::any_of(
+      takers_, [](const Taker& taker) { return taker.IsOfGroup() && taker.filter.kind() == FilterKind::kSql; });
+}
+
 void Takers::Join(Taker& taker, const Member& member) {
   if (!taker.members.insert(member).second) return;
   taker.is_revoked = false;

@@ -133,9 +133,13 @@ class Takers {
     for (const Taker& taker : takers_) cost += taker.filter.CostOf(property_bytes);
     return cost;
   }
+  // FilterCatchUp is looking for skipped messages right now.
+  bool is_catching_up() const { return is_catching_up_; }
+  bool HasSqlFilter() const;
   std::vector<Taker>& all() { return takers_; }
 
  private:
+  friend class FilterCatchUp;
   friend class GroupFilters;
 
   // These count whether or not a member has them. Each has at least one taker.
@@ -154,6 +158,8 @@ class Takers {
   int64_t ran_until_ms_ = -kUntilRevoked;  // the filters' times are true as of then: a member's last call
   // Until then, somebody reads whose presence says nothing about this topic. GroupFilters sets it to 0 afterwards.
   int64_t is_read_until_ms_ = 0;
+  uint64_t reviewed_version_ = 0;  // version() when FilterCatchUp last began
+  bool is_catching_up_ = false;
   std::vector<Filter> declared_;
   std::vector<Taker> takers_;  // in the order of their coming
   uint32_t last_id_ = 0;

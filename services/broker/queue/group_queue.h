@@ -187,6 +187,12 @@ class GroupQueue {
   void NoteGap(int64_t begin, int64_t end) {
     if (begin < end) tally().passed_over.Note(begin, end, index::Outcome::kCompacted);
   }
+  // A message that was skipped is offered again (reopening.cc). In an ordered group, so are the later ones of its message group.
+  // kNeedsReset: these are too many to find in one step, and nothing has changed.
+  enum class Reopened { kYes, kWasOpen, kNeedsReset };
+  virtual Reopened Reopen(int64_t offset, int64_t now_ms);
+  // In how many separate places messages are open among done ones. A copy of the progress grows with that.
+  virtual int64_t scattered() const { return cursor_.ranges(); }
   // Grows whenever messages that were done may have become open again.
   uint64_t resets() const { return resets_; }
   // Everything below `to` is gone. Returns how many were not done.

@@ -38,6 +38,21 @@ void QueueCursor::MarkRunDone(int64_t begin, int64_t end) {
   Absorb();
 }
 
+void QueueCursor::Reopen(int64_t offset) {
+  int64_t end = cursor_;  // of the done offsets that follow it
+  if (offset < cursor_) {
+    done_above_ += end - offset - 1;
+    cursor_ = offset;
+  } else {
+    const auto range = std::prev(ranges_.upper_bound(offset));
+    end = range->second;
+    range->second = offset;
+    if (range->first == offset) ranges_.erase(range);
+    --done_above_;
+  }
+  if (offset + 1 < end) ranges_.emplace(offset + 1, end);
+}
+
 int64_t QueueCursor::NextOpen(int64_t offset) const {
   if (offset < cursor_) offset = cursor_;
   auto it = ranges_.upper_bound(offset);

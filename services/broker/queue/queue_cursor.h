@@ -19,6 +19,8 @@ class QueueCursor {
   bool MarkDone(int64_t offset);
   // The same for the open offsets from `begin` on, up to `end` or to the first one that is done.
   void MarkRunDone(int64_t begin, int64_t end);
+  // An offset that is done becomes open again.
+  void Reopen(int64_t offset);
   // The first offset at or behind `offset` that is not done.
   int64_t NextOpen(int64_t offset) const;
   // Everything below `to` is done from now on. Returns how many of these were not before. Never moves down.
@@ -29,6 +31,7 @@ class QueueCursor {
   // First offset behind everything that is done.
   int64_t done_end() const { return ranges_.empty() ? cursor_ : ranges_.rbegin()->second; }
   int64_t done_above() const { return done_above_; }
+  int64_t ranges() const { return static_cast<int64_t>(ranges_.size()); }
   std::vector<index::OffsetRange> RangesAbove() const;
 
  private:

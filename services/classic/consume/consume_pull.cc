@@ -148,6 +148,8 @@ absl::StatusOr<std::optional<broker::Filter>> ConsumePull::FilterOf(const Call& 
   };
   if (!is_in_request) {
     const int64_t version = call.fields().NumberOr("subVersion", 0).value_or(0);
+    // Go's pulls never say that they have an SQL filter.
+    is_sql = is_sql || (call.request.language == kGo && known != nullptr && known->is_sql);
     if (known != nullptr && known->version != 0 && version > known->version) known = nullptr;
     if (known == nullptr && is_sql) return not_yet();
     if (known == nullptr) return std::nullopt;
@@ -192,6 +194,10 @@ absl::StatusOr<broker::PullCommand> ConsumePull::ToCommand(const Call& call, con
                           FilterOf(call, command.group, announced, (flags & kHasFilter) != 0));
   using FilterIs = broker::PullCommand::FilterIs;
   command.filter_is = !filter ? FilterIs::kUnknown : announced != nullptr ? FilterIs::kOfMember : FilterIs::kOfReader;
+  // The shard knows whether a group has an SQL filter, except in the mode BROADCASTING, whose pulls name no offset to
+  // save.
+  if (!filter && call.request.language == kGo && fields.Text("commitOffset") == "0")
+    command.filter_is = FilterIs::kUnknownInBroadcast;
   if (filter) command.filter = *std::move(filter);
   // Pull consumers send their filter and no offset to save; their applications may seek.
   command.client.remembers_offset = (flags & kSavesOffset) != 0 || (flags & kHasFilter) == 0;

@@ -249,6 +249,8 @@ class MembersRun {
         world_.shard->TouchClient(RefOf(member), "g");
         if (NowMs() - member.asked_ms > 15'000) Ask(member);
       }
+      // For the planted fault, a filter also returns too late for what was skipped.
+      if (world_.options.filter_memory == absl::ZeroDuration()) world_.clock_ahead += absl::Hours(25);
       world_.scheduler.RunFor(absl::Milliseconds(std::min<int64_t>(5000, end - NowMs())));
     }
   }

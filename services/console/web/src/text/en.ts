@@ -317,6 +317,7 @@ export const en = {
     merge_unfinished: "A merge has not ended",
     dead_letters: "Dead letters wait",
     members_differ: "Members differ",
+    filter_missed: "A filter came too late",
     has_expired: "Messages have expired",
     untracked: "Progress unknown",
     measuring: "No cause known yet",

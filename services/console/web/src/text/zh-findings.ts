@@ -168,6 +168,10 @@ export const findings: Record<string, [string, string]> = {
     "向 {into} 的合并尚未结束，{topic} 中可能仍有消息在等待，且无人读取。",
     "如果该命令已不在运行，请重新执行：`fulmarctl topic merge {into} --id {id}`。",
   ],
+  filter_missed: [
+    "{topic} 中有 {messages} 条消息符合 {group} 的一个过滤条件，但在该条件出现的很久之前就已被跳过。",
+    "如果该消费组需要这些消息，请执行 `fulmarctl group reset-offset {group} --topic {topic} --time {time}`。此后已完成的消息也会重新投递。",
+  ],
   overdue_transactions: [
     "{shard} 上有事务因没有可回查的生产者而一直未结束。最早的是 {topic} 的消息 {message}，由 {client} 在 {duration}前发送。",
     "如果该生产者已退出，请重新启动它。也可以提交、回滚这些事务。",

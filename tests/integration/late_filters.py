@@ -1,0 +1,121 @@
+"""A filter that comes gets what its group has skipped. The rules are in delivery/filter_catch_up_test.cc."""
+
+import json
+import re
+
+import classic_consumer as classic
+from classic_consumer import Consumer, Member
+from classic_groups import fill, offsets, topic_with
+from differing_members import store_tagged
+from harness import case, same, until
+from message_client import HTTP, Caller, handles, http_of, texts
+from shards import Shards
+from subscriptions import filters
+from wrong_clocks import HOUR, Clock
+
+SECONDS = 20
+
+
+def work(server, tag, count):
+    """Returns the sorted bodies that a worker over HTTP has finished."""
+    call, got = Caller(http_of(server)), []
+
+    def has_all():
+        messages = call.receive("t", "g", tag=tag, wait="1s")
+        if messages:
+            call("acknowledge", topic="t", group="g", receiptHandles=handles(messages))
+        got.extend(texts(messages))
+        return len(got) >= count
+
+    until(has_all, SECONDS, f"{count} messages with the tag {tag}")
+    return sorted(got)
+
+
+def lag(server):
+    return server.json("group", "describe", "g")["lag"]
+
+
+@case("late filters: workers that start one after the other on a backlog each get theirs", gate=True)
+def _(context):
+    server = context.server(HTTP)
+    server.ctl("topic", "create", "t", "--queues", 2)
+    store_tagged(server, "a1", "b1", "c1", "a2", "b2", "c2")
+
+    same(work(server, "a", 2), ["a1", "a2"])
+    same(work(server, "b", 2), ["b1", "b2"])
+    server.stop()
+    server.start()
+    same(work(server, "c", 2), ["c1", "c2"])
+
+    same(lag(server), 0)
+
+
+@case("late filters: a classic member gets the tag that it adds, on every shard", gate=True)
+def _(context):
+    shards = Shards(context, "a", "b")
+    shards.ctl("topic", "create", "t", "--type", "normal", "--queues", 1)
+    shards.ctl("group", "create", "g", "--from", "earliest")
+    members = [Member(broker, "g", {"t": "p"}) for broker in shards.brokers.values()]
+    for broker, member in zip(shards.brokers.values(), members, strict=True):
+        store_tagged(broker, "p1", "r1", "p2", "r2")
+        member.consume(2)
+    same(lag(shards.registry), 0)
+
+    members[0].topics["t"] = "p || r"
+    members[0].heartbeat()
+
+    until(lambda: lag(shards.registry) == 4, SECONDS, "both shards go back")
+    for member in members:
+        member.topics["t"] = "p || r"
+        same([one.body for one in member.heartbeat().consume(2)], [b"r1", b"r2"])
+    same(lag(shards.registry), 0)
+
+
+@case("late filters: after more than a day, health has the count and the command", gate=True)
+def _(context):
+    clock = Clock(context)
+    server = context.server(HTTP, environment=clock.environment)
+    server.ctl("topic", "create", "t", "--queues", 2)
+    store_tagged(server, "r1", "r2", "r3", "p1")
+    work(server, "p", 1)
+    until(lambda: work(server, "p", 0) == [] and lag(server) == 0, SECONDS, "the others are skipped")
+    clock.set_ahead(27 * HOUR)
+
+    def missed():
+        problems = json.loads(server.run_ctl("--output", "json", "cluster", "health").stdout)["problems"]
+        return [one for one in problems if one["code"] == "filter_missed"]
+
+    same(work(server, "r", 0), [])
+    [problem] = until(missed, SECONDS, "health names them")
+    same(problem["arguments"]["messages"], "3")
+    server.ctl(*re.search("`fulmarctl (.*)`", problem["remedy"])[1].split())
+
+    same(work(server, "r", 3), ["r1", "r2", "r3"])
+    until(lambda: not missed(), SECONDS, "the note ends")
+
+
+@case("late filters: after a restart, Go's push consumer gets nothing that its SQL filter refuses", gate=True)
+def _(context):
+    server = context.server()
+    topic_with(server, 0)
+    wanted = {"t": "region = 'eu'"}
+    same(Member(server, "g", wanted, sql=True, language="GO", start=classic.FIRST).poll(), [])
+    until(lambda: filters(server) == list(wanted.values()), SECONDS, "the filter is stored")
+    server.stop()
+    server.start()
+    for region in ("us", "eu"):
+        fill(server, 1, properties=f"region\1{region}\2")
+
+    for group, broadcast in (("g", False), ("each", True)):
+        consumer = Consumer(server, group, wanted, group, sql=True, language="GO", broadcast=broadcast)
+
+        def pull(consumer=consumer):
+            """Go's push consumer names neither its filter nor the kind of that."""
+            place = {"consumerGroup": consumer.group, "topic": "t", "queueId": 0, "queueOffset": 0, "commitOffset": 0}
+            consumer.send(classic.PULL, **place, maxMsgNums=32, sysFlag=0, expressionType="TAG")
+            return consumer.pulled(0)
+
+        early = pull()
+        same((early.messages, early.next), ([], 0), f"{group} before its heartbeat")
+        consumer.heartbeat()
+        same(offsets(pull().messages), [1], group)
