@@ -142,6 +142,9 @@ fulmar_library(fulmar_broker HOT
     send/repeated_sends.cc
     # Subscriptions that are brought back.
     groups/resumed_progress.cc
+    # Filters that come after their messages were skipped.
+    delivery/filter_catch_up.cc
+    groups/skipped_messages.cc
   DEPS fulmar_broker_filter fulmar_broker_queue fulmar_broker_state fulmar_common fulmar_log fulmar_index)
 
 # Each class by itself.
@@ -181,3 +184,5 @@ add_subdirectory(edge)
 add_subdirectory(stream)
 # Topics of every type leave a shard with every kind of held message.
 fulmar_test(topic_moves_model_test SRCS delivery/topic_moves_model_test.cc merging/twin_settings_test.cc DEPS fulmar_shard_world)
+# A filter that comes gets what was skipped.
+fulmar_test(filter_catch_up_test SRCS delivery/filter_catch_up_test.cc DEPS fulmar_shard_world)

@@ -38,6 +38,7 @@ constexpr uint32_t kHadConsumerField = 115;
 constexpr int kOutcomeShift = 5;  // no message waits to count as Outcome::kRetried, so three bits are enough
 constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102, kFailedField = 103, kGroupIdField = 104, kWithoutSessionField = 105;
 constexpr uint32_t kStandingField = 120;
+constexpr uint32_t kSkippedField = 110;
 
 void WriteCounts(const QueueCounts& counts, std::string& bytes) {
   wire::Writer out(bytes);
@@ -145,6 +146,7 @@ bool ReadTaggedFields(std::string_view bytes, QueueProgress& progress) {
       progress.standing = static_cast<Standing>(in.varint());
     if (in.Is(wire::WireType::kVarint) && in.field() == kStartField)
       progress.start = in.varint() == 0 ? absl::InfinitePast() : TimeFromMicros(static_cast<int64_t>(in.varint() - 1));
+    if (in.Is(wire::WireType::kBytes) && in.field() == kSkippedField) progress.skipped = in.bytes();
     if (in.Is(wire::WireType::kBytes) && in.field() == kFailedField) ReadFailed(in.bytes(), progress.in_flight);
     if (!in.Is(wire::WireType::kBytes)) continue;
     ByteReader reader(in.bytes());
@@ -215,6 +217,7 @@ void PutIn(QueueProgress& whole, absl::Span<const QueueProgress> changes) {
     whole.seen = copy.seen;
     whole.standing = copy.standing;
     whole.counts = copy.counts;
+    whole.skipped = copy.skipped;
     whole.generation = copy.generation;
     whole.group_id = copy.group_id;
     whole.had_consumer = copy.had_consumer;
@@ -332,6 +335,7 @@ std::string Encode(const QueueProgress& progress) {
   if (progress.counts) WriteCounts(*progress.counts, bytes);
   if (progress.counts) WriteLines(progress.lines, bytes);
   if (progress.counts) WriteBasis(progress, bytes);
+  if (progress.counts) wire::Writer(bytes).BytesIfSet(kSkippedField, progress.skipped);
   if (progress.counts) WriteFailed(progress.in_flight, bytes);
   if (progress.counts) WriteWithoutSession(progress.without_session, bytes);
   return bytes;
@@ -341,6 +345,7 @@ size_t MaxEncodedBytes(const QueueProgress& progress) {
   constexpr size_t kVarint = 10;
   size_t members = progress.counts ? (kFirstOutcomeField + kOutcomes) * (1 + kVarint) + 4 * (2 + kVarint) + progress.in_flight.size() / 8 + 1 : 0;
   if (progress.had_consumer) members += 3;
+  if (!progress.skipped.empty()) members += 2 + kVarint + progress.skipped.size();
   for (const MemberWish& member : progress.members) members += 1 + 2 * kVarint + member.expression.size();
   for (const MemberWish& wish : progress.without_session) members += 3 + 4 * kVarint + wish.expression.size();
   if (progress.standing != Standing::kCounts) members += 3;

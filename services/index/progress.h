@@ -86,6 +86,7 @@ struct QueueProgress {
   std::vector<SavedLine> lines = {};  // stored only beside `counts`. They save the next leader asking the index, and may be left out
   uint64_t generation = 0;            // stored only beside `counts`: SubscriptionTable::GenerationOf() of what it belongs to; 0: unknown
   std::optional<absl::Time> start = {};  // stored only beside `counts`: it has offered all messages that were stored since then
+  std::string skipped = {};           // stored only beside `counts`: where filters have skipped messages (broker::SkippedMessages)
   uint64_t group_id = 0;              // from format version 3 on: IdOf() its group, because names change hands; 0: unknown
   std::vector<MemberWish> without_session = {};  // stored only beside `counts`, in the first queue: what such callers ask for, which no silence ends
   friend bool operator==(const QueueProgress&, const QueueProgress&) = default;

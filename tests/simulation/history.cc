@@ -84,7 +84,7 @@ void History::Delivered(const std::string& group, const std::vector<Delivery>& d
     const bool asked_before = before != line.end() && (before->second.asked || before->second.asked_before);
     line[place] = {.term = term, .handle = handle, .until = at + invisible, .asked_before = asked_before, .answered = {}};
     term_of_handle_[handle] = term;
-    CheckOrder(group, place.topic, body, term);
+    CheckOrder(group, place, body);
     delivered_.insert({group, body});
   }
 }
@@ -133,15 +133,19 @@ void History::Tell(const std::string& group, const Place& place, absl::Duration 
   absl::StrAppend(&stories_[{group, place}], "\n    ", absl::FormatDuration(at), " ", what);
 }
 
-void History::CheckOrder(const std::string& group, const std::string& topic, const std::string& body, Term term) {
+void History::CheckOrder(const std::string& group, const Place& place, const std::string& body) {
   const auto order = OrderOf(body);
   if (!order.has_value() || delivered_.contains({group, body})) return;
-  auto& [newest, its_term] = newest_.try_emplace({group, order->first}, -1, term).first->second;
+  int64_t& newest = newest_.try_emplace({group, order->first}, -1).first->second;
   const bool in_turn = asked_.contains(group) ? order->second > newest : order->second == newest + 1;
-  // A skip is undone like an acknowledgement. The next leader goes through the message group again, and by then a member may want what nobody wanted.
-  const bool skip_undone = term > its_term && !IsFor(group, topic, body);
+  // What nobody wanted comes when a member wants it. The later messages of its message group then come again.
+  const bool skip_undone = !in_turn && !IsFor(group, place.topic, body);
   if (!in_turn && !skip_undone) Problem(absl::StrCat(group, " got ", Name(body), " after number ", newest));
-  if (order->second > newest) std::tie(newest, its_term) = std::pair(order->second, term);
+  newest = std::max(newest, order->second);
+  if (!skip_undone) return;
+  EndNothingBehind(group, place);
+  Line& line = LineOf(group, place);
+  line.erase(line.upper_bound(place), line.end());
 }
 
 void History::AcknowledgementCame(const std::string& group, const Place& place) {
@@ -182,16 +186,19 @@ void History::Acknowledged(const std::string& group, const Place& place, const s
 }
 
 void History::Kept(const std::string& shard, const index::QueueProgress& progress) {
-  int64_t& cursor = cursors_[shard][{progress.group, progress.topic_id, progress.queue}];
-  cursor = std::max(cursor, progress.cursor);
+  Cursor& cursor = cursors_[shard][{progress.group, progress.topic_id, progress.queue}];
+  if (progress.cursor > cursor.offset) cursor = {progress.cursor, progress.counts ? progress.counts->also_offered : 0};
 }
 
 void History::Claimed(const std::string& shard, const std::vector<index::QueueProgress>& progress) {
-  std::map<InQueue, int64_t> now;
-  for (const index::QueueProgress& entry : progress) now[{entry.group, entry.topic_id, entry.queue}] = entry.cursor;
-  for (const auto& [key, cursor] : cursors_[shard])
-    if (now[key] < cursor)
-      Problem(absl::StrCat("progress of ", std::get<0>(key), " in ", std::get<1>(key), "/", std::get<2>(key), " went back from ", cursor, " to ", now[key]));
+  std::map<InQueue, Cursor> now;
+  for (const index::QueueProgress& entry : progress)  // the first format version has no counts
+    now[{entry.group, entry.topic_id, entry.queue}] = {entry.cursor, entry.counts ? entry.counts->also_offered : INT64_MAX};
+  for (const auto& [key, cursor] : cursors_[shard]) {
+    const bool skip_undone = asked_.contains(std::get<0>(key)) && now[key].offered_again > cursor.offered_again;
+    if (now[key].offset < cursor.offset && !skip_undone)
+      Problem(absl::StrCat("progress of ", std::get<0>(key), " in ", std::get<1>(key), "/", std::get<2>(key), " went back from ", cursor.offset, " to ", now[key].offset));
+  }
 }
 
 // Asked each second: what was missing the last time is looked for first.

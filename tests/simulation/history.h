@@ -31,7 +31,7 @@ inline char TagOf(std::string_view body) { return kTags[body.size() % kTags.size
 //              nothing comes before its time; no replica delivers after one of a higher term did
 //   finished   what an acknowledgement ended comes again only when the leader that took it took none later than `ack_window` after it. In a
 //              message group an acknowledgement ends its message when all before it have ended; when the invisible time is over first, it is void
-//   progress   what the offset service was told never goes back
+//   progress   what the offset service was told never goes back, except to messages that the group had skipped, which count as offered again
 class History {
  public:
   explicit History(absl::Duration ack_window) : ack_window_(ack_window) {}
@@ -102,7 +102,7 @@ class History {
   };
   using Line = std::map<Place, Open>;  // of one message group, or one message without: delivered and, for all that is known, not ended
 
-  void CheckOrder(const std::string& group, const std::string& topic, const std::string& body, Term term);
+  void CheckOrder(const std::string& group, const Place& place, const std::string& body);
   void CheckEnded(const std::string& group, const Place& place, Term term);
   void EndNothingBehind(const std::string& group, const Place& place);
   std::string WhereIs(const std::string& body) const;
@@ -124,7 +124,7 @@ class History {
   std::map<Place, std::string> at_;
   std::set<std::string> rolled_back_;
   std::map<std::string, Place> committed_at_;
-  std::map<std::pair<std::string, std::string>, std::pair<int64_t, Term>> newest_;  // group, message group -> number, and who delivered it
+  std::map<std::pair<std::string, std::string>, int64_t> newest_;  // group, message group -> number
   std::set<std::pair<std::string, std::string>> delivered_;        // group, body
   std::optional<std::pair<std::string, std::string>> missing_;     // of what was stored
   std::map<std::pair<std::string, std::string>, Line> lines_;      // group, message group
@@ -137,7 +137,11 @@ class History {
   std::map<Term, absl::Duration> last_ack_;                        // that the leader of a term took
   std::array<Term, 2> newest_term_;                                // that delivered, by shard
   using InQueue = std::tuple<std::string, uint32_t, int32_t>;      // consumer group, topic, queue
-  std::map<std::string, std::map<InQueue, int64_t>> cursors_;      // by shard
+  struct Cursor {
+    int64_t offset = 0;
+    int64_t offered_again = 0;  // as counted in the first progress with this offset
+  };
+  std::map<std::string, std::map<InQueue, Cursor>> cursors_;       // by shard
   size_t deliveries_ = 0, acknowledged_ = 0, undone_ = 0;
   std::vector<std::string> problems_;
 };

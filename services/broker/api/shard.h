@@ -174,6 +174,7 @@ struct PullCommand {
     kOfReader,  // of this pull only
     kOfMember,  // the other members have to leave its messages alone
     kUnknown,   // `filter` takes all, and the client drops what its own does not take
+    kUnknownInBroadcast,  // the same, but the client may keep its own offsets and have an SQL filter, which it does not check
   };
   FilterIs filter_is = FilterIs::kOfReader;
 };

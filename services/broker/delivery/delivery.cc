@@ -131,7 +131,7 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
     return;
   }
   receive->subscription = subscription.id;
-  if (subscription.start_wait.is_waiting() && receive->command.wait < kUsualWaitForStart) {
+  if ((subscription.start_wait.is_waiting() || subscription.takers.is_catching_up()) && receive->command.wait < kUsualWaitForStart) {
     receive->command.wait = kUsualWaitForStart;
     receive->deadline_ms = context_.NowMs() + absl::ToInt64Milliseconds(kUsualWaitForStart);
   }

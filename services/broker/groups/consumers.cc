@@ -404,6 +404,8 @@ void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& prog
   queue.dismissals.ApplyTo(queue.progress);
   queue.fallbacks = Fallbacks(queue.progress.cursor(), progress);
   if (queue.number == 0 && queue.subscription.succession != nullptr) queue.subscription.succession->Restore(progress.standing);
+  queue.skipped = SkippedMessages::Decode(progress.skipped);
+  queue.skipped.CutAt(queue.queue.counters.next);
   queue.reset_mark = ResetMark::Restore(progress, context_.term, context_.serials);
   const auto remember = [&](const index::MemberWish& wish) -> Takers::Taker* {
     const absl::StatusOr<Filter> filter = Filter::Parse(wish.sql ? FilterKind::kSql : FilterKind::kClassicTag, wish.expression);
@@ -454,6 +456,7 @@ void Consumers::Reorder(Subscription& subscription) {
     if (const ChannelQueue* const channels = queue->progress.channels()) queue->progress.MoveTo(std::min(channels->floor(), channels->cursor()), index::Outcome::kSkipped);
     const std::unique_ptr<SubscribedQueue> old = Renew(queue, queue->progress.cursor());
     queue->fallbacks = old->fallbacks;
+    if (subscription.channels() == nullptr) queue->skipped = std::move(old->skipped);
     if (!begins_again) queue->progress.ordered()->TakeOver(old->progress);
     const std::optional<int64_t> repeats_from = subscription.ordered() ? std::optional(queue->progress.cursor()) : std::nullopt;
     if (begins_again) queue->reset_mark = ResetMark(context_.term, context_.serials, repeats_from);  // what was out is void, also for later leaders

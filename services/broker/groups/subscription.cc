@@ -33,6 +33,8 @@ void SubscribedQueue::ResetTo(const ShardContext& context, int64_t offset, index
   if (offset < progress.cursor()) queue.NoteRewind(offset);
   const int64_t skipped_below =
       offset > progress.cursor() ? offset : std::min(offset, reset_mark.offset().value_or(progress.counts().began));
+  // Whoever tells the group to go on from a later message wants no earlier one, whatever filter comes.
+  skipped.CutAt(offset >= progress.cursor() && of_passed == index::Outcome::kSkipped ? 0 : offset);
   progress.MoveTo(offset, of_passed);
   dismissals.CutAt(offset);
   reset_mark = ResetMark(context.term, context.serials, skipped_below);

@@ -22,6 +22,7 @@
 #include "services/broker/groups/recent_hold_backs.h"
 #include "services/broker/groups/reset_mark.h"
 #include "services/broker/groups/retry_alarm.h"
+#include "services/broker/groups/skipped_messages.h"
 #include "services/broker/groups/subscription_start.h"
 #include "services/broker/groups/succession.h"
 #include "services/broker/groups/suspects.h"
@@ -64,6 +65,7 @@ class SubscribedQueue {
   Fallbacks fallbacks{progress.cursor()};
   Dismissals dismissals;
   ResetMark reset_mark;
+  SkippedMessages skipped;
 
   // Moves the group, and voids all handles that were made so far, also for later leaders.
   void ResetTo(const ShardContext& context, int64_t offset, index::Outcome of_passed = index::Outcome::kSkipped);

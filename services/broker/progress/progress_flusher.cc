@@ -181,6 +181,8 @@ void ProgressFlusher::SaveMembers(SubscribedQueue& queue, index::QueueProgress& 
     entry.generation = basis ? basis->generation : context_.state.subscriptions().GenerationOf(queue.subscription.group->definition, queue.queue.id.topic_id);
     if (basis) entry.start = basis->start;
     entry.had_consumer = queue.number == 0 && queue.subscription.activity.had_consumer();
+    queue.skipped.ForgetBelow(queue.queue.counters.min);
+    entry.skipped = queue.skipped.Encode();
   }
   if (context_.state.format_version() >= kFormatWithUndelete) entry.group_id = index::IdOf(queue.subscription.group->definition);
   queue.fallbacks.SaveTo(entry);

@@ -123,6 +123,8 @@ class OrderedQueue : public GroupQueue {
   // The group was not ordered until now. What is out stays out, under the same handles; what was acknowledged behind an open message counts
   // with it. Where too much lies between, everything from the lowest open message on comes again.
   void TakeOver(const GroupQueue& concurrent);
+  Reopened Reopen(int64_t offset, int64_t now_ms) override;
+  int64_t scattered() const override { return static_cast<int64_t>(lines_.size()); }
   void CheckCounts() const override;
   void Audit(int64_t end) const override;
   bool Done(int64_t offset) const override;
