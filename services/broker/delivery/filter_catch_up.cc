@@ -203,7 +203,7 @@ void FilterCatchUp::Apply(SubscribedQueue& queue, const Batch& batch) {
                    {{"topic", subscription.topic_name()},
                     {"group", subscription.group_name()},
                     {"effect", "a filter has come, and gets messages that the group has skipped"}});
-  ++queue.queue.rewinds;
+  queue.queue.NoteRewind(queue.progress.cursor());
   queue.writes.MakeNextCopyWhole();
   changes_.Changed(queue);
   rules_.went_back(queue);

@@ -173,7 +173,7 @@ void BroadcastStarts::GoBack(Subscription& own, const Places& others, const Subs
     if (theirs != nullptr) progress = InheritedFrom(theirs->progress, limit, context_.WallMinusSteady());
     if (index::LowestOpen(progress) >= own_start && progress.in_flight.empty()) return false;
 
-    ++queue.queue.rewinds;
+    queue.queue.NoteRewind(queue.queue.counters.min);
     consumers_.Restore(queue, progress);
     if (theirs != nullptr) InheritBlame(theirs->progress, progress, own.group->definition.retry, queue.progress);
     PassRemovedMessages(queue);

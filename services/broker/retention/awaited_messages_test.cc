@@ -172,6 +172,29 @@ TEST_F(AwaitedMessagesTest, OnlyAConnectedBroadcastClientKeepsMessages) {
   EXPECT_EQ(Stored(), 0);
 }
 
+TEST_F(AwaitedMessagesTest, WhatAGroupHasSkippedOfAnOldBacklogStaysForAWorkerThatStartsLaterAndBlamesNobody) {
+  Start();
+  Subscribe("workers");
+  for (const char* const tag : {"paid", "refund"}) ASSERT_TRUE(Send("orders", {tag}, tag).ok());
+  Outlast();
+  const auto work = [this](const std::string& tag) {
+    const Filter filter = Filter::Parse(FilterKind::kTag, tag).value();
+    int got = 0;
+    for (int second = 0; second < 300; ++second) {
+      const auto received = Receive("orders", "workers", {.client = {.client_id = tag}, .filter = filter});
+      for (const Delivered& message : received.value_or(std::vector<Delivered>()))
+        got += Ack("orders", "workers", message.receipt_handle).ok() ? 1 : 0;
+      scheduler.RunFor(absl::Seconds(1));
+    }
+    return got;
+  };
+
+  EXPECT_EQ(work("paid"), 1);
+  ASSERT_EQ(counts.filtered, 1U);
+  EXPECT_THAT(Overdue(), IsEmpty());
+  EXPECT_EQ(work("refund"), 1);
+}
+
 TEST_F(AwaitedMessagesTest, ATopicsOwnLimitsStayHard) {
   definitions.topics["orders"].retention.time = absl::Seconds(45);
   Start();

@@ -124,7 +124,7 @@ void OverdueBacklogs::LookAtReaders(const Topic& topic) {
     OfTopic topic;
     bool has_owner = false;
   };
-  const auto seen = std::make_shared<Seen>(Seen{.topic = {.id = topic.definition.topic_id, .bytes = all.bytes}});
+  const auto seen = std::make_shared<Seen>(Seen{.topic = {.id = topic.definition.topic_id}});
   const auto add = [this, seen](const Subscription& reader) {
     if (!Awaits(context_, reader)) return;
     seen->has_owner = seen->has_owner || ReadsForOwner(reader);
@@ -191,10 +191,10 @@ DiskClaims OverdueBacklogs::Claims() const {
   // A tenth of the disk is much. If it takes several topics to reach that, the larger half of them gives way.
   const uint64_t much = SpaceOfLog(log) / 10;
   uint64_t together = 0;
-  for (const OfTopic& topic : last_.topics) together += topic.bytes;
+  for (const OfTopic& topic : last_.topics) together += topic.largest.bytes;
   if (last_.topics.empty() || together < much) return claims;
   for (const OfTopic& topic : last_.topics) {
-    if (topic.bytes >= std::min(much, together / last_.topics.size()))
+    if (topic.largest.bytes >= std::min(much, together / last_.topics.size()))
       claims.large[topic.id] = SentenceAbout(topic.largest);
   }
   return claims;

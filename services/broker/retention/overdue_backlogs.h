@@ -54,7 +54,6 @@ class OverdueBacklogs {
   };
   struct OfTopic {
     uint32_t id = 0;
-    uint64_t bytes = 0;
     OverdueBacklog largest;
   };
   struct Found {
