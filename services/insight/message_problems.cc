@@ -13,6 +13,7 @@
 #include "services/broker/api/merging_topic.h"
 #include "services/broker/api/overdue_backlog.h"
 #include "services/common/encoding/bytes_text.h"
+#include "services/index/definitions.h"
 #include "services/v2/refusals.h"
 #include "services/v2/status_convert.h"
 
@@ -83,11 +84,18 @@ constexpr Cause kBacklogOverdue{
     "backlog_overdue", v1::Finding::DEGRADED,
     "{group} keeps {size} of {topic} beyond the retention, because it has not finished the oldest of these messages: "
     "{messages} in all.",
-    "Start or add consumers. If nobody needs these messages, let them go: `{command}`."};
+    "Start or add consumers. If nobody needs these messages, let them go: "
+    "`fulmarctl subscription delete {group} {topic}`."};
+constexpr Cause kRetriesOverdue{
+    "retries_overdue", v1::Finding::DEGRADED,
+    "Retries of {group} stay beyond the retention, because it has not finished the oldest of them. They take {size}.",
+    "Start or add consumers. If nobody needs these retries, let them go: "
+    "`fulmarctl group reset-offset {group} --topic {topic} --to latest`."};
 constexpr Cause kDeadLettersOverdue{
     "dead_letters_overdue", v1::Finding::NOTE,
     "Dead letters of {group} stay beyond the retention, because some of them wait for your decision. They take {size}.",
-    "Send them again with `fulmarctl dlq retry {group}`. If nobody needs them, let them go: `{command}`."};
+    "Send them again with `fulmarctl dlq retry {group}`. If nobody needs them, let them go: "
+    "`fulmarctl dlq dismiss {group}`."};
 constexpr Cause kMergeUnfinished{
     "merge_unfinished", v1::Finding::DEGRADED,
     "The merge into {into} has not ended, so messages may still wait in {topic}, which nobody reads.",
@@ -109,6 +117,11 @@ const Cause* CauseOfLoss(v1::Loss::Kind kind) {
     default:
       return nullptr;
   }
+}
+
+const Cause& CauseOfOverdue(const broker::OverdueBacklog& backlog) {
+  if (backlog.topic == index::DeadLetterTopicOf(backlog.group)) return kDeadLettersOverdue;
+  return backlog.topic.starts_with(index::kRetryPrefix) ? kRetriesOverdue : kBacklogOverdue;
 }
 
 v1::Finding OfMessages(const Cause& cause, const Arguments& arguments) {
@@ -193,14 +206,12 @@ void AddOverdueBacklogs(const v1::GetClusterStatusResponse& status, Findings& pr
   std::ranges::stable_sort(backlogs, std::greater(), &broker::OverdueBacklog::bytes);
   std::vector<v1::Finding> found;
   for (const broker::OverdueBacklog& backlog : backlogs) {
-    const bool is_dead = backlog.topic == index::DeadLetterTopicOf(backlog.group);
-    found.push_back(OfMessages(is_dead ? kDeadLettersOverdue : kBacklogOverdue,
+    found.push_back(OfMessages(CauseOfOverdue(backlog),
                                {{"group", backlog.group},
                                 {"topic", backlog.topic},
                                 {"messages", absl::StrCat(backlog.messages)},
                                 {"bytes", absl::StrCat(backlog.bytes)},
-                                {"size", common::BytesText(backlog.bytes)},
-                                {"command", broker::CommandToRelease(backlog.group, backlog.topic)}}));
+                                {"size", common::BytesText(backlog.bytes)}}));
   }
   AddTheWorst(std::move(found), problems);
 }

@@ -195,11 +195,15 @@ export const findings: Record<string, [string, string]> = {
   more_topics: ["另有 {problems} 个主题问题未列出。", "消费者组列表会显示每个正在丢失消息的组。"],
   backlog_overdue: [
     "{group} 尚未处理完 {topic} 中较早的消息，因此有 {messages} 条消息（{size}）在超出保留期限后仍被保留。",
-    "请启动或增加消费者。如果不再需要这些消息，可执行 `{command}` 将其释放。",
+    "请启动或增加消费者。如果不再需要这些消息，可执行 `fulmarctl subscription delete {group} {topic}` 将其释放。",
+  ],
+  retries_overdue: [
+    "{group} 尚未处理完较早的重试消息，因此这些消息（{size}）在超出保留期限后仍被保留。",
+    "请启动或增加消费者。如果不再需要，可执行 `fulmarctl group reset-offset {group} --topic {topic} --to latest` 将其释放。",
   ],
   dead_letters_overdue: [
     "{group} 仍有死信等待处理，因此这些死信（{size}）在超出保留期限后仍被保留。",
-    "可执行 `fulmarctl dlq retry {group}` 重新投递。如果不再需要，可执行 `{command}` 将其释放。",
+    "可执行 `fulmarctl dlq retry {group}` 重新投递。如果不再需要，可执行 `fulmarctl dlq dismiss {group}` 将其释放。",
   ],
   parked_transactions: ["有 {transactions} 个事务未得到生产者的答复，需要人工处理。", "请提交或回滚这些事务。"],
   dead_letters: ["有 {letters} 条死信等待处理。", "请排除故障后重新投递，或将其忽略。"],
