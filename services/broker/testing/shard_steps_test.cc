@@ -419,6 +419,7 @@ class CrowdedTopicTest : public ShardStepsTest {
 };
 
 TEST_F(CrowdedTopicTest, RetentionCountsTheMessagesBehindTheBlockedMessageGroupsOfItsLastGroup) {
+  world.options.retention_keep_unconsumed = kRetention;
   world.Start();
   for (int i = 0; i < kGroups; ++i) ASSERT_FALSE(world.Receive("ordered", absl::StrCat("g", i)).ok());
   Store("ordered", kStored);
@@ -566,6 +567,7 @@ TEST_F(CrowdedTopicTest, AChangeReachesAllItsGroupsInBoundedSteps) {
 }
 
 TEST_F(CrowdedTopicTest, RetentionMovesItsGroupsInBoundedSteps) {
+  world.options.retention_keep_unconsumed = kRetention;
   Begin();
   Store("crowded", 200);
   Seal();
