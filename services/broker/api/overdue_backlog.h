@@ -3,10 +3,6 @@
 
 #include <cstdint>
 #include <string>
-#include <string_view>
-
-#include "absl/strings/str_cat.h"
-#include "services/index/definitions.h"
 
 namespace fulmar::broker {
 
@@ -15,14 +11,6 @@ struct OverdueBacklog {
   std::string group, topic;
   uint64_t messages = 0, bytes = 0;
 };
-
-// The command that lets these messages go.
-inline std::string CommandToRelease(std::string_view group, std::string_view topic) {
-  if (topic == index::DeadLetterTopicOf(group)) return absl::StrCat("fulmarctl dlq dismiss ", group);
-  if (topic.starts_with(index::kRetryPrefix))
-    return absl::StrCat("fulmarctl group reset-offset ", group, " --topic ", topic, " --to latest");
-  return absl::StrCat("fulmarctl subscription delete ", group, " ", topic);
-}
 
 }  // namespace fulmar::broker
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 #include <memory>
+#include <string_view>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -16,6 +17,13 @@ namespace {
 
 constexpr size_t kMostOverdueBacklogs = 100;
 constexpr size_t kOverdueSizesAtOnce = 4096;  // This takes about a millisecond.
+
+std::string CommandToRelease(std::string_view group, std::string_view topic) {
+  if (topic == index::DeadLetterTopicOf(group)) return absl::StrCat("fulmarctl dlq dismiss ", group);
+  if (topic.starts_with(index::kRetryPrefix))
+    return absl::StrCat("fulmarctl group reset-offset ", group, " --topic ", topic, " --to latest");
+  return absl::StrCat("fulmarctl subscription delete ", group, " ", topic);
+}
 
 std::string SentenceAbout(const OverdueBacklog& backlog) {
   return absl::StrCat("Group '", backlog.group, "' keeps ", common::BytesText(backlog.bytes), " of topic '",

@@ -137,7 +137,7 @@ FULMAR_OPTIONS(MetricsOptions, "metrics", "", METRICS_OPTIONS);
   OPTION(int32_t, auto_create_queues, 4, Between(1, 1024), kRestart,                                                             \
          "Queues per shard of the topics that are created in this way.")                                                         \
   OPTION(absl::Duration, keep_deleted, absl::Hours(24), Between(absl::ZeroDuration(), absl::Hours(24 * 365)), kRestart,          \
-         "For how long a deleted topic or group can be brought back. The offset service reads this.")                            \
+         "For how long a deleted topic, group or subscription can be brought back. The offset service reads this.")              \
   OPTION(int64_t, auto_create_max_topics, 10000, Between(int64_t{0}, int64_t{1} << 30), kRestart,                                \
          "Once there are this many topics, no more are created in this way, and clients get TOO_MANY_REQUESTS. The offset "      \
          "service reads this.")                                                                                                  \
