@@ -55,10 +55,16 @@ def _(context):
     shards = Shards(context, "a", "b")
     shards.ctl("topic", "create", "t", "--type", "normal", "--queues", 1)
     shards.ctl("group", "create", "g", "--from", "earliest")
-    members = [Member(broker, "g", {"t": "p"}) for broker in shards.brokers.values()]
+    members = [Consumer(broker, "g", {"t": "p"}).heartbeat() for broker in shards.brokers.values()]
+
+    def finish(member):
+        pulled = member.pull("t", member.take("t"))
+        member.save("t", pulled.next)
+        return [one.body for one in pulled.messages]
+
     for broker, member in zip(shards.brokers.values(), members, strict=True):
         store_tagged(broker, "p1", "r1", "p2", "r2")
-        member.consume(2)
+        same(finish(member), [b"p1", b"p2"])
     same(lag(shards.registry), 0)
 
     members[0].topics["t"] = "p || r"
@@ -67,7 +73,7 @@ def _(context):
     until(lambda: lag(shards.registry) == 4, SECONDS, "both shards go back")
     for member in members:
         member.topics["t"] = "p || r"
-        same([one.body for one in member.heartbeat().consume(2)], [b"r1", b"r2"])
+        same(finish(member.heartbeat()), [b"r1", b"r2"])
     same(lag(shards.registry), 0)
 
 

@@ -89,7 +89,8 @@ TEST_F(SqlFilterShardTest, AfterARestartFilteredMessagesStayDoneAndColdOnesAreFi
   world.Start();
 
   EXPECT_EQ(Lag("g"), 0);
-  EXPECT_THAT(TakeAll("g", "n >= 0"), IsEmpty());
+  EXPECT_THAT(TakeAll("g", "n >= 50"), IsEmpty());
+  EXPECT_EQ(TakeAll("g", "n >= 0").size(), 50u) << "a wider filter gets only what was skipped";
   EXPECT_EQ(TakeAll("cold", "n < 10").size(), 10u);
   EXPECT_EQ(Lag("cold"), 0);
   Send("second", {{"n", "50"}});

@@ -86,6 +86,7 @@ class MembersRun {
 
   int64_t Below(int64_t bound) { return static_cast<int64_t>(random_.Next() % static_cast<uint64_t>(bound)); }
   int64_t NowMs() const { return absl::ToInt64Milliseconds(world_.clock.Steady()); }
+  bool ForgetsFilters() const { return world_.options.filter_memory == absl::ZeroDuration(); }
   void Problem(std::string what) {
     if (problem_.empty()) problem_ = std::move(what);
   }
@@ -120,7 +121,7 @@ class MembersRun {
       Pass(1 + Below(choice < 90 ? 2000 : 15000));
     else if (choice < 97)
       Die(member);
-    else if (choice < 98)
+    else if (choice < 98 && !ForgetsFilters())  // the jumps of the clock would end invisible times
       Restart();
   }
 
@@ -250,7 +251,7 @@ class MembersRun {
         if (NowMs() - member.asked_ms > 15'000) Ask(member);
       }
       // For the planted fault, a filter also returns too late for what was skipped.
-      if (world_.options.filter_memory == absl::ZeroDuration()) world_.clock_ahead += absl::Hours(25);
+      if (ForgetsFilters()) world_.clock_ahead += absl::Hours(25);
       world_.scheduler.RunFor(absl::Milliseconds(std::min<int64_t>(5000, end - NowMs())));
     }
   }
