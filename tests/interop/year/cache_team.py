@@ -12,7 +12,7 @@ def begin(team):
 
 
 class CacheTeam(Team):
-    size, retention = 1, ("--retention-time", "1h")
+    size = 1
     holds_messages = False  # an absent broadcast client holds nothing
 
     def __init__(self, site, seed):

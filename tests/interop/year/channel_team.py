@@ -106,8 +106,7 @@ class ChannelTeam(Team):
 
 
 def begin(team):
-    limits = [] if team.site.has_defaults else ["--retention-time", "1h", "--dedup-window", "2m"]
-    team.command("topic", "create", team.topic, "--type", "lite", "--shards", "shard-0", *limits)
+    team.command("topic", "create", team.topic, "--type", "lite", "--shards", "shard-0")
     retries = ["--retry-delays", "1s", "--max-attempts", 1000]  # a handover can be slow
     team.command("group", "create", team.group, *retries, "--channels", team.mode)
     team.want(team.topic, team.reads[team.topic])

@@ -13,7 +13,6 @@ from .traffic import TAGS, Traffic
 
 LANGUAGE = "java-classic"
 SET_MESSAGE_REQUEST_MODE = 401
-KEPT = ("--retention-time", "1h")
 OPENS_SECONDS = 90  # docs/scaling.md says 70
 
 
@@ -54,7 +53,7 @@ def replay_and_roll_out(team):
 
 
 class PullTeam(ClassicTeam):
-    name, retention = "pull", KEPT
+    name = "pull"
     own_steps = (replay_and_roll_out,)
     usual_steps = (Team.roll_out, steps.scale_to_zero, steps.kill_leader, steps.add_queues, steps.reset_forward)
 
@@ -107,7 +106,7 @@ def use_new_queues(team):
 class BroadcastTeam(ClassicTeam):
     """Its one member keeps its own offsets, and a new one begins at the end."""
 
-    name, size, retention = "broadcasting", 1, KEPT
+    name, size = "broadcasting", 1
     holds_messages = False  # it has no subscription
     own_steps = (add_queues_under_broadcast,)
     usual_steps = (steps.kill_leader,)

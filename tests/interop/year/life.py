@@ -25,7 +25,7 @@ from . import (
     steps,
     worker_team,
 )
-from .shared_site import BROKER_SETTINGS, SHORT_RETENTION, Site
+from .shared_site import BROKER_SETTINGS, Site
 from .team import Interrupted, Team
 
 LANGUAGES = ["java", "go", "cpp", "java-classic", "go-classic"]
@@ -116,7 +116,7 @@ def live_through(mode, operator, emergency):
     side_by_side(mode, operator.teams, lambda _: [go_on])
 
 
-def live_with_defaults(mode, operator, plans, later_steps, options):
+def live_on(mode, operator, plans, later_steps, options):
     """The holidays, and the steps in which the server has to guess."""
     teams = operator.teams
     for plan_of in holidays.rounds({team: chosen(plans[team.name], options) for team in teams}):
@@ -137,16 +137,14 @@ def live(seed, options, languages, pool, folder, clusters, has_own_world):
     """Returns a summary, or raises Failure. Its cluster is added to `clusters`, so that a signal can end it."""
     chance = random.Random(seed)
     mode, is_final = draw_mode(chance, seed, options.bin), not options.long or chance.random() < 0.8
-    has_defaults = options.long
-    settings = BROKER_SETTINGS if has_defaults else BROKER_SETTINGS | SHORT_RETENTION
-    cluster = server.Cluster(mode, options.bin, folder, broker_settings=settings)
+    cluster = server.Cluster(mode, options.bin, folder, broker_settings=BROKER_SETTINGS)
     for process in cluster.processes:
         if not is_final and process.role in ("standalone", "offset"):
             process.command.append(f"--offset.first_format_version={PREVIOUS_FORMAT}")
     clusters.append(cluster)
     # Go's gRPC consumer needs almost half a minute to stop, so most supervisors do not wait for it.
     is_patient = options.long and random.Random(f"{seed}/supervisor").random() < 0.25
-    site = Site(cluster, pool, grace_seconds=60 if is_patient else 2, has_defaults=has_defaults)
+    site = Site(cluster, pool, grace_seconds=60 if is_patient else 2)
     can_undelete = is_final and "undelete" in site.run("topic", "--help").stdout
     dealt = deal(chance, options.long, is_final, remedies.STEPS * can_undelete)
     guests = draw_guests(site, languages, seed, options.long or options.team, is_final)
@@ -163,10 +161,9 @@ def live(seed, options, languages, pool, folder, clusters, has_own_world):
             site.await_servers()
             side_by_side(mode, teams, lambda team: dealt[team.name][:1])
         side_by_side(mode, teams, lambda team: [*chosen(dealt[team.name][1:], options), steps.catch_up])
-        if has_defaults:
-            if not is_final:  # the team that was to do it may not take part
-                operator.command("--timeout=20s", "cluster", "finalize")
-            live_with_defaults(mode, operator, plans, later_steps, options)
+        if not is_final:  # the team that was to do it may not take part
+            operator.command("--timeout=20s", "cluster", "finalize")
+        live_on(mode, operator, plans, later_steps, options)
         for emergency in chosen(emergencies.draw(mode, options.long, has_own_world, operator.random), options):
             live_through(mode, operator, emergency)
         side_by_side(mode, teams, lambda _: [steps.end])

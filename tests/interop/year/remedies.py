@@ -88,19 +88,14 @@ def dismiss_dead_letters(team):
 
 @contextlib.contextmanager
 def by_mistake(team):
-    """Nothing is kept for a deleted group, so the topics keep their messages meanwhile. Consumers that go on under new
-    names would repeat old messages, so the ordered ones stop, and so do those that must not get old messages."""
-    limited = [] if team.site.has_defaults else team.topics
-    for topic in limited:
-        team.command("topic", "update", topic, "--retention-time", "1h")
+    """Consumers that go on under new names would repeat old messages. So the ordered ones stop, and so do those that
+    must not get old messages."""
     if team.is_ordered or team.judge.forbidden:
         team.scale(0)
     yield
     team.judge.recount(team.traffic.take_number())
     team.scale(team.size)
     team.catch_up()
-    for topic in limited:
-        team.command("topic", "update", topic, *team.retention)
 
 
 def newest_deleted(team, kind, name):

@@ -15,18 +15,15 @@ from .judge import OVERDUE
 JAVA = {"java", "java-classic"}
 # The retention has its default limits, but files are small, and it looks at them often.
 BROKER_SETTINGS = {"log": {"segment_bytes": "1MiB"}, "retention": {"check_interval": "1s"}}
-SHORT_RETENTION = {"retention": {"time": "20s", "check_interval": "1s"}}
 UNAVAILABLE = 5  # an exit code of fulmarctl
 
 
 class Site:
-    def __init__(self, cluster, pool, grace_seconds, has_defaults):
+    def __init__(self, cluster, pool, grace_seconds):
         """A client with a process of its own is killed if it has not stopped within `grace_seconds`."""
         self.cluster, self.pool, self.grace_seconds = cluster, pool, grace_seconds
-        self.has_defaults = has_defaults  # otherwise, messages go within seconds unless a group still needs them
         self.clock = Clock(cluster.directory)
-        if has_defaults:
-            cluster.environment |= self.clock.environment()
+        cluster.environment |= self.clock.environment()
         self.holidays = threading.Barrier(1)  # where the teams wait for days to pass
         self.has_failed = threading.Event()  # then the other teams stop, too
         self._turn, self._commands = threading.Condition(), 0  # how many are running

@@ -17,9 +17,8 @@ CANNOT_YET = (NO_SUCH_COMMAND, 4)  # the other one is that of a cluster that is 
 
 def create_topics(team):
     kind = team.topic_type or ("fifo" if team.is_ordered else "normal")
-    limits = team.topic_settings if team.site.has_defaults else [*team.retention, "--dedup-window", "2m"]
     for topic in team.topics:
-        team.command("topic", "create", topic, "--type", kind, "--shards", "shard-0", *limits)
+        team.command("topic", "create", topic, "--type", kind, "--shards", "shard-0", *team.topic_settings)
     team.has_moved = False
     team.topics_from = team.traffic.next_number
 
@@ -76,14 +75,12 @@ def lose_oldest_messages(team, topic):
         return not any(one["minOffset"] for one in queues)
 
     team.traffic.burst(12, topic)
-    if team.site.has_defaults:
-        team.command("topic", "update", topic, "--retention-time", "1s")
+    team.command("topic", "update", topic, "--retention-time", "1s")
     deadline = time.monotonic() + 2 * STALL_SECONDS
     while keeps_its_first_messages():
         check(time.monotonic() < max(deadline, team.site.back_since + STALL_SECONDS), f"nothing leaves {topic}")
         team.pass_time(0.5)
-    if team.site.has_defaults:
-        team.command("topic", "update", topic, "--retention-time", "0")
+    team.command("topic", "update", topic, "--retention-time", "0")
 
 
 def add_topic(team):

@@ -31,8 +31,6 @@ class Team:
     topic_type = None  # if its order does not decide that
     topic_settings = ()
     holds_messages = True  # its subscription does that while no member runs
-    # The retention removes its messages within seconds, unless a group that subscribes still needs them.
-    retention = ("--retention-time", "4s", "--keep-unconsumed", "1h")
 
     def __init__(self, site, language, seed, name=None, is_ordered=None):
         self.name = name = name or language
