@@ -114,7 +114,7 @@ constexpr PlantedBug kPlantedBugs[] = {
        for (BrokerMachine* broker : cluster.Brokers()) broker->options.progress_flush_interval = absl::Seconds(3);
      }},
     {"retention does not wait for consumers", [](Cluster& cluster) {
-       for (BrokerMachine* broker : cluster.Brokers()) broker->options.retention_time = absl::Seconds(1);
+       for (BrokerMachine* broker : cluster.Brokers()) broker->options.retention_time = broker->options.retention_keep_unconsumed = absl::Seconds(1);
      }},
     {"the offset service answers before the sync", [](Cluster& cluster) { Ignore(cluster.Offsets(), sim::FileOp::kSync, "segments"); }},
     {"the offset service drops progress", [](Cluster& cluster) { cluster.mistakes().progress_is_dropped = true; }},
