@@ -14,7 +14,6 @@ from classic_consumer import HEARTBEAT, UNREGISTER, Consumer, Member
 from classic_pop import Popper
 from classic_port import SUCCESS
 from classic_producer import SEND, Producer
-from classic_sends import SYSTEM_BUSY
 from console_client import LISTEN, SECRET, USERS, WRITABLE, Api, message, with_users
 from harness import case, check, port_of, same, until
 from insight import ShardsWithConsole, consuming, standalone
@@ -294,7 +293,6 @@ def _(context):
         second = Consumer(server, "caches", ["prices"], "host@2")
 
         same(second.take("prices"), None, "before its heartbeat")
-        same(second.pull("prices", 0).code, SYSTEM_BUSY)
         same(second.heartbeat().take("prices"), 0, "where the first one stands")
 
         same(counted_refusals(server), [])

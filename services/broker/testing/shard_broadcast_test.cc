@@ -90,7 +90,7 @@ class ShardBroadcastTest : public testing::Test {
 };
 
 TEST_F(ShardBroadcastTest, ABusyClientMissesNothingAfterItsGroupBecameABroadcastGroupOrWasMadeAgain) {
-  const index::GroupDefinition broadcast = world.definitions.groups["g"];
+  index::GroupDefinition broadcast = world.definitions.groups["g"];
   world.definitions.groups["g"].mode = index::ConsumeMode::kClustering;
   world.Start();
   const auto stay_busy = [&] {
@@ -109,6 +109,7 @@ TEST_F(ShardBroadcastTest, ABusyClientMissesNothingAfterItsGroupBecameABroadcast
 
   world.definitions.DeleteGroup("g", [](const auto&) {});
   stay_busy();
+  broadcast.created = world.clock.Now();
   Update(broadcast);
   ASSERT_TRUE(world.Send("t", {"in the new group"}).ok());
   stay_busy();
@@ -665,6 +666,22 @@ TEST_F(ShardBroadcastTest, ASucceededPlaceEndsWithItsMessagesAndTheLogDoesNotBri
   world.Start();
 
   EXPECT_THAT(world.Group("g")->instances, ElementsAre(testing::Field(&InstanceState::client_id, "second")));
+}
+
+TEST_F(ShardBroadcastTest, ASucceededPlaceHoldsNothingInATopicThatKeepsUnconsumedMessages) {
+  world.options.retention_time = absl::Minutes(1);
+  world.definitions.topics["t"] = {.name = "t", .topic_id = 900, .version = 900, .queues = 1};
+  world.definitions.topics["t"].retention.unconsumed = absl::Hours(720);
+  world.Start();
+  ASSERT_TRUE(Connect("first").ok());
+  Disconnect("first");
+  ASSERT_TRUE(Connect("second").ok());
+  for (int i = 0; i < 24; ++i) Send({std::string(100'000, 'x')});
+  ASSERT_THAT(Drain("second"), SizeIs(24));
+
+  Pass(absl::Minutes(5), {"second"});
+
+  EXPECT_GT(world.Group("g")->queues.front().min_offset, 0);
 }
 
 TEST_F(ShardBroadcastTest, TheSuccessorOfASilentClientReadsATopicThatWasCreatedAgainFromItsBeginning) {

@@ -164,8 +164,8 @@ TEST_F(ChannelsTest, TheRemovalOfWhatAVanishedSubscriberWantedIsALoss) {
 
   Pass(absl::Minutes(10));
 
-  EXPECT_EQ(Balance().ended[Outcome::kRemoved], 2);
-  EXPECT_EQ(counts.lost, 2U);
+  EXPECT_EQ(Balance().ended[Outcome::kRemoved], 3);
+  EXPECT_EQ(counts.lost, 2U) << "nobody waited for the third";
 }
 
 TEST_F(ChannelsTest, AnotherSubscriberReplacesOneThatHasVanishedBeforeOrAfterItCame) {
