@@ -107,9 +107,10 @@ void TopicRetention::FindCursors(const Topic& topic, size_t from, size_t to,
                                  absl::AnyInvocable<void(const Topic*, const Cursors&) &&> then) {
   const auto cursors = std::make_shared<Cursors>(Cursors{.from = from, .awaited = AwaitedMessages(topic, from, to)});
   if (topic.definition.deleted) return std::move(then)(&topic, *cursors);
-  // For --keep-unconsumed, clients of broadcast groups that are gone count for as long as their progress is kept.
+  // For --keep-unconsumed, a broadcast client that is gone counts for as long as newcomers would begin at its place.
   const auto add = [&context = context_, cursors, from, to](const Subscription& reader) {
-    if (!reader.in_use()) return;
+    if (!reader.in_use() || (reader.instance != nullptr && !reader.instance->here && !reader.succession->counts()))
+      return;
     std::vector<int64_t>& lowest = cursors->lowest;
     lowest.resize(to - from, INT64_MAX);
     common::CountVisits(to - from);
@@ -193,7 +194,8 @@ absl::StatusOr<int64_t> TopicRetention::UnconsumedFrom(const Topic& topic, size_
                           !topic.definition.name.starts_with(index::kDeadLetterPrefix);
   if (time == absl::ZeroDuration()) return counters.next;
   std::optional<int64_t> first;
-  if (!cursors.lowest.empty()) first = cursors.awaited.IsOutdated(topic, queue) ? 0 : cursors.lowest[queue - cursors.from];
+  if (!cursors.lowest.empty())
+    first = cursors.awaited.IsOutdated(topic, queue) ? 0 : cursors.lowest[queue - cursors.from];
   if (by_readers && !first.has_value() && InheritsFrom(topic).empty()) return counters.next;
   // The retries of a deleted topic are skipped, and needed again if it comes back.
   for (const Topic* const source : SourcesOfRetries(context_, topic)) {
