@@ -12,12 +12,11 @@ RUNNERS = {"command", "offline", "run", "ask"}  # the methods that take the word
 
 REASONS = {
     "it changes nothing in a cluster": """
-        topic groups, topic top, group list, group top, subscription list, subscription deleted, channel list, client list, message get, message find,
+        topic groups, topic top, group list, group top, subscription list, channel list, client list, message get, message find,
         message trace, ledger get, dlq export, transaction list, cluster check, cluster history,
         cluster access, doctor, acl show, acl ask, acl explain, acl new-user, support-bundle, completion, config, health,
         backup list, backup verify, check-bucket, self-test, mirror check, mirror status""",
     "it changes only what a server logs": "log-level",
-    "it repeats messages as a new subscription does, which `subscription delete` draws": "subscription undelete",
     "it starts a server": "standalone, registry, broker, offset, throwaway",
     "`node replace` makes the same calls": "shard add, shard promote, shard remove, shard replace",
     "it gives up data without a copy, so the judge could demand nothing": "shard accept-loss",
