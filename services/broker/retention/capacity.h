@@ -80,6 +80,10 @@ class Capacity {
   // kHandle: the answer needs more than a place in a queue, so the messages cannot be dropped.
   enum class Needs : uint8_t { kPlace, kHandle };
   bool Admit(const Topic& topic, SendCommand& command, Answer& done, Needs needs);
+  bool HasWaitingSends(uint32_t topic_id) const {
+    const auto room = rooms_.find(topic_id);
+    return room != rooms_.end() && !room->second.waiting.empty();
+  }
   // Whether the topic has refused its last send, and still has no room for that.
   enum class Fill : uint8_t { kHasRoom, kOfMessages, kOfBytes };
   Fill FillOf(const Topic& topic);

@@ -31,6 +31,7 @@ constexpr uint64_t kBytesPerRound = 1 << 20;
 constexpr size_t kReadsPerRound = 50'000;
 // The search goes back so much further, for the way from the gateway and for an earlier leader's clock.
 constexpr absl::Duration kSearchMargin = absl::Seconds(10);
+constexpr absl::Duration kLookAtFullTopic = absl::Milliseconds(20);
 
 // Is equal for a message as its edge has made it, at any leader and time, and as the log has stored it.
 DedupKey KeyOfSent(const MessageView& message) {
@@ -135,6 +136,11 @@ void RepeatedSends::Enter(const Topic& topic, SendCommand&& command, Answer done
 
 void RepeatedSends::BeginRound(uint32_t topic_id) {
   Line& line = lines_.at(topic_id);
+  // An earlier attempt may be among the sends that wait for room in a full topic. No others join them meanwhile.
+  if (line.waiting.front().command.first_passed_ago && capacity_.HasWaitingSends(topic_id)) {
+    life_.After(kLookAtFullTopic, [this, topic_id] { BeginRound(topic_id); });
+    return;
+  }
   Round& round = line.round = {};
   round.query.from_ms = std::numeric_limits<int64_t>::max();
   round.query.max_hits = kMessagesPerRound;
@@ -143,6 +149,7 @@ void RepeatedSends::BeginRound(uint32_t topic_id) {
   uint64_t bytes = 0;
   for (Waiting& send : line.waiting) {
     if (messages >= kMessagesPerRound || bytes >= kBytesPerRound) break;
+    if (send.command.first_passed_ago && capacity_.HasWaitingSends(topic_id)) break;
     if (send.keys.empty()) send.keys = KeysOfSend(send.command);
     // Two attempts of one send can both be here. The second must search after the first is stored.
     if (std::ranges::any_of(send.keys, [&taken](const DedupKey& key) { return taken.contains(key); })) break;

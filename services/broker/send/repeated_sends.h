@@ -12,6 +12,7 @@
 #include "absl/functional/any_invocable.h"
 #include "services/broker/base/lifetime.h"
 #include "services/broker/base/shard_context.h"
+#include "services/broker/retention/capacity.h"
 #include "services/broker/state/dedup_index.h"
 #include "services/index/rows/key_index.h"
 
@@ -25,14 +26,14 @@ namespace fulmar::broker {
 //
 // A stored message counts only if it equals the repeated one in everything, including the time of its birth. So two
 // sends with one message id are both stored. In doubt, as when a record cannot be read, the message is stored again.
-// Borrows: the context. Threads: the shard's; the index is read on env.reader.
+// Borrows: context and capacity. Threads: the shard's; the index is read on env.reader.
 class RepeatedSends {
  public:
   using Answer = Done<std::vector<SendOutcome>>;
   using Resume = absl::AnyInvocable<void(Topic& topic, SendCommand&& command, Answer done)>;
 
-  RepeatedSends(ShardContext& context, Resume resume)
-      : context_(context), resume_(std::move(resume)), life_(context.env.shard) {}
+  RepeatedSends(ShardContext& context, const Capacity& capacity, Resume resume)
+      : context_(context), capacity_(capacity), resume_(std::move(resume)), life_(context.env.shard) {}
 
   // Whether the send has to go through Enter(). An ordinary send pays only for this.
   [[nodiscard]] bool Concerns(const Topic& topic, const SendCommand& command) const {
@@ -82,6 +83,7 @@ class RepeatedSends {
   void Settle(Topic& topic, Waiting repeat, Round& round);
 
   ShardContext& context_;
+  const Capacity& capacity_;
   Resume resume_;
   Lifetime life_;                          // It is renewed when the lines are emptied.
   absl::btree_map<uint32_t, Line> lines_;  // by topic id; each has a round under way or posted

@@ -171,6 +171,26 @@ TEST_F(RepeatedSendsTest, AttemptsThatMeetAtOneLeaderAreStoredOnceAndNothingOver
   EXPECT_THAT(world.Drain("t", "g"), ElementsAre("0", "1", "2", "3", "4"));
 }
 
+TEST_F(RepeatedSendsTest, AFirstAttemptThatWaitsForRoomInAFullTopicCounts) {
+  world.definitions.topics["t"].capacity = {.messages = 2, .overflow = index::Overflow::kSlowDown};
+  world.Start();
+  Send({.bodies = {"0"}});
+  ASSERT_THAT(world.Drain("t", "g"), ElementsAre("0"));
+  world.scheduler.RunFor(absl::Seconds(1));
+  Send({.bodies = {"1"}});
+  Send({.bodies = {"2"}});
+  const SendAnswer& first = Begin({.bodies = {"3"}});
+  const SendAnswer& repeat = Begin({.bodies = {"3"}}, absl::ZeroDuration());
+  world.scheduler.RunFor(absl::Milliseconds(200));
+  ASSERT_FALSE(first.has_value());
+
+  std::vector<std::string> bodies = world.Drain("t", "g");
+
+  EXPECT_EQ(Finish(repeat), Finish(first));
+  for (std::string& body : world.Drain("t", "g")) bodies.push_back(std::move(body));
+  EXPECT_THAT(bodies, ElementsAre("1", "2", "3"));
+}
+
 TEST_F(RepeatedSendsTest, ALeaderThatStopsAnswersWhatWaits) {
   world.Start();
   Send({.bodies = {"0"}});

@@ -79,7 +79,7 @@ class Sender {
   Capacity& capacity_;
   SendFences fences_;
   SendTurns turns_{context_, [this](Topic& topic, SendCommand&& command, SendTurns::Answer done) { SendOnce(topic, std::move(command), std::move(done)); }};
-  RepeatedSends repeats_{context_, [this](Topic& topic, SendCommand&& command, RepeatedSends::Answer done) { SendTo(topic, std::move(command), std::move(done)); }};
+  RepeatedSends repeats_{context_, capacity_, [this](Topic& topic, SendCommand&& command, RepeatedSends::Answer done) { SendTo(topic, std::move(command), std::move(done)); }};
 };
 
 }  // namespace fulmar::broker
