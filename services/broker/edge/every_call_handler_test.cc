@@ -53,7 +53,8 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
     const ClientRef rust = ClientOf({.client_id = "client", .name_space = "", .language = "RUST"});
     {
       const auto& [client, topic, type, queue, messages, remaining, arrived, are_copies, is_classic, producer_group,
-                   chain, number_in_chain, fence] = s.sends.at(0);
+                   chain, number_in_chain, fence, first_passed_ago] = s.sends.at(0);
+      EXPECT_FALSE(first_passed_ago.has_value()) << "only a gateway's repeat has it";
       EXPECT_FALSE(fence.has_value()) << "only our C++ client has one";
       EXPECT_EQ(chain, nullptr);
       EXPECT_EQ(number_in_chain, 0u);
@@ -70,11 +71,10 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
     }
     {
       const auto& [client, topic, group, filter, max_messages, auto_renew, invisible_duration, wait, attempt_id,
-                   max_bytes, stream, makes_handles, reports_failures, starts_at_end, renews_channels] =
-          s.receives.at(0);
+                   max_bytes, stream, makes_handles, reports_failures, starts_at, renews_channels] = s.receives.at(0);
       EXPECT_FALSE(renews_channels) << "only Go needs that";
       EXPECT_FALSE(reports_failures);
-      EXPECT_FALSE(starts_at_end);
+      EXPECT_FALSE(starts_at.has_value());
       EXPECT_EQ(stream, 0u);
       EXPECT_TRUE(makes_handles);
       EXPECT_EQ(client, rust);
