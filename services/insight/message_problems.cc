@@ -206,12 +206,11 @@ void AddOverdueBacklogs(const v1::GetClusterStatusResponse& status, Findings& pr
   std::ranges::stable_sort(backlogs, std::greater(), &broker::OverdueBacklog::bytes);
   std::vector<v1::Finding> found;
   for (const broker::OverdueBacklog& backlog : backlogs) {
-    found.push_back(OfMessages(CauseOfOverdue(backlog),
-                               {{"group", backlog.group},
-                                {"topic", backlog.topic},
-                                {"messages", absl::StrCat(backlog.messages)},
-                                {"bytes", absl::StrCat(backlog.bytes)},
-                                {"size", common::BytesText(backlog.bytes)}}));
+    found.push_back(OfMessages(CauseOfOverdue(backlog), {{"group", backlog.group},
+                                                         {"topic", backlog.topic},
+                                                         {"messages", absl::StrCat(backlog.messages)},
+                                                         {"bytes", absl::StrCat(backlog.bytes)},
+                                                         {"size", common::BytesText(backlog.bytes)}}));
   }
   AddTheWorst(std::move(found), problems);
 }

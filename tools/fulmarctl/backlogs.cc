@@ -48,8 +48,8 @@ bool KeepsLess(const admin::v1::Topic& now, const admin::v1::Topic& before) {
   const bool waits_less = HasHardLimits(was) || HasHardLimits(kept) ? wait < waited : IsLower(wait, waited);
   return is_shorter || (DropsOldMessages(room) && is_smaller) ||
          IsLower(SecondsOf(now.message_ttl()), SecondsOf(before.message_ttl())) ||
-         IsLower(kept.messages(), was.messages()) || IsLower(kept.bytes(), was.bytes()) ||
-         waits_less || (kept.latest_of_key() && !was.latest_of_key());
+         IsLower(kept.messages(), was.messages()) || IsLower(kept.bytes(), was.bytes()) || waits_less ||
+         (kept.latest_of_key() && !was.latest_of_key());
 }
 
 // Messages in channels without a subscriber are in no lag, but they wait for the group all the same.

@@ -63,7 +63,8 @@ void AwaitedMessages::Add(const ShardContext& context, const Subscription& reade
   const absl::Time now = context.env.clock.Now();
   for (size_t i = 0; i < cursors_.size(); ++i) {
     cursors_[i] = std::min(cursors_[i], FirstAwaitedBy(reader, from_ + i));
-    // A filter may still come for what the group has lately skipped. Nobody waits for that yet, so it gives way to sends.
+    // A filter may still come for what the group has lately skipped. Nobody waits for that yet, so it gives way to
+    // sends.
     const SubscribedQueue* const own = reader.queues().Find(static_cast<int64_t>(from_ + i));
     const int64_t skipped = own == nullptr ? INT64_MAX : own->skipped.MayGoBackTo(now);
     if (skipped < cursors_[i] && !IsTight(context.log->Stats())) cursors_[i] = skipped;

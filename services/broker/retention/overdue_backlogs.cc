@@ -119,7 +119,7 @@ void OverdueBacklogs::CountSizes(uint32_t topic_id) {
       if (budget == 0 && status.ok()) return false;
       budget -= std::min(budget - 1, kEntriesPerLookUp);
     }
-    topic != nullptr && status.ok() ? LookAtReaders(*topic) : GoOn(status);
+    topic != nullptr&& status.ok() ? LookAtReaders(*topic) : GoOn(status);
     return true;
   });
 }

@@ -4,9 +4,9 @@
 
 #include <string>
 
+#include "services/broker/base/disk_claims.h"
 #include "services/broker/state/oldest_records.h"
 #include "services/broker/testing/retention_world.h"
-#include "services/broker/base/disk_claims.h"
 
 namespace fulmar::broker {
 namespace {

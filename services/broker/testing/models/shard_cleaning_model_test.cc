@@ -227,7 +227,7 @@ class CleaningModel {
   void Settle() {
     world_.scheduler.RunFor(absl::Seconds(31));                                // what a crash left out is visible again
     for (const char* const name : {"keyed", "ordered"}) ConsumeTheRest(name);  // messages in work are not compacted
-    ConsumeTheRest("plain");                                                   // nor does the broker remove awaited ones
+    ConsumeTheRest("plain");  // nor does the broker remove awaited ones
     world_.scheduler.RunFor(absl::Seconds(20));
     int64_t alive = 0;
     for (const auto& [name, topic] : topics_) alive += Compare(name, /*settled=*/true);
