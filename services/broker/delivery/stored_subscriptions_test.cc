@@ -525,7 +525,7 @@ TEST_F(StoredSubscriptionsTest, FinalizingDerivesThemFromProgress) {
 TEST_F(StoredSubscriptionsTest, VersionAndCopiesOutlastTheSegmentsThatStoredThem) {
   options.log.segment_bytes = 64 << 10;
   options.log.max_message_bytes = 32 << 10;
-  options.retention_time = absl::Minutes(1);
+  options.retention_time = options.retention_keep_unconsumed = absl::Minutes(1);
   Start();
   AddMemberElsewhere("b");
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(Send("t", {std::string(16 << 10, 'x')}).ok());
