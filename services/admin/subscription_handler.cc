@@ -57,6 +57,8 @@ v1::Subscription SubscriptionProto(const SubscriptionDefinition& subscription) {
 
 // Nullopt: as the group says.
 absl::StatusOr<std::optional<absl::Time>> StartAskedFor(const v1::CreateSubscriptionRequest& request, absl::Time now) {
+  if (request.has_undelete() && !request.undelete())
+    return absl::InvalidArgumentError("undelete must be true, or be left out");
   if (request.from() == v1::START_FROM_EARLIEST) return absl::InfinitePast();
   if (request.from() == v1::START_FROM_LATEST) return now;
   if (request.from() != v1::START_FROM_UNSPECIFIED)

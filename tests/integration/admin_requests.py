@@ -27,6 +27,7 @@ def _(context):
         for fields in wrong:
             api(method, 400, group="billing", **fields)
     api("GetHistory", 400, topic="")
+    api("CreateSubscription", 400, group="billing", topic="orders", undelete=False)
 
     same(api.lag("billing"), 5)
     api("ResetGroupOffset", group="billing", latest=True)
@@ -40,7 +41,8 @@ def _(context):
     flags = {
         name for body in re.findall(r"oneof \w+ \{(.*?)\}", text, re.DOTALL) for name in re.findall(r"bool (\w+)", body)
     }
-    same(flags, {"earliest", "latest", "everything"}, "refuse false for a new flag in a oneof, and test that here")
+    known = {"earliest", "latest", "everything", "undelete"}
+    same(flags, known, "refuse false for a new flag in a oneof, and test that here")
 
 
 @case("requests: a choice that the server does not know changes no setting")

@@ -68,7 +68,7 @@ def _(context):
     until(lambda: "`fulmarctl dlq dismiss g`" in health(server), SECONDS, "the dead letters are named")
     check("group reset-offset g --topic %RETRY%g --to latest" in health(server), "so are the retries")
     gets(server, "t", "g", "again")
-    same([one["body"] for one in server.lines("dlq", "list", "g")], ["dead"], "the letter that waits")
+    same([one["body"] for one in server.lines("dlq", "export", "g")], ["dead"], "the letter that waits")
     server.ctl("dlq", "dismiss", "g")
     until(lambda: not server.lines("dlq", "list", "g"), SECONDS, "it goes")
 

@@ -730,6 +730,7 @@ TEST_F(ShardStepsTest, OtherChangesOfATopicDoNotHoldUpSegmentsThatAreAboutToGo) 
 class DeadLetterAboutToGoTest : public ShardStepsTest {
  protected:
   void SetUp() override {
+    world.options.retention_keep_unconsumed = kRetention;
     for (const char* name : {"%A", "long"})
       Topic(name, index::TopicType::kNormal).retention = {.unconsumed = absl::Hours(1)};
     world.definitions.topics.at("%A").queues = 20;
