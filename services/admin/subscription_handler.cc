@@ -184,7 +184,7 @@ void AddDeleted(const std::vector<SubscriptionDefinition>& rows, const std::stri
 
 absl::Status HasSubscribedAnew(const SubscriptionDefinition& subscription) {
   return absl::AlreadyExistsError(absl::StrCat("group '", subscription.group, "' has a subscription to topic '",
-                                               subscription.topic, "'; `fulmarctl group reset` moves its progress"));
+                                               subscription.topic, "'; `fulmarctl group reset-offset` moves it"));
 }
 
 void BringBack(index::DefinitionStore& store, const SubscriptionDefinition& deleted, absl::Time now,

@@ -57,6 +57,22 @@ def _(context):
         same(received(server, 2, group), waiting, group)
 
 
+@case("prune: applying the earlier file again brings a subscription back that started at the latest", gate=True)
+def _(context):
+    server = context.server()
+    earlier = context.write("earlier.yaml", FILE + "subscriptions: {g: {t: {from: latest}}}\n")
+    server.ctl("apply", earlier)
+    waiting = send(server, "waits", 2)
+    server.ctl("apply", context.write("later.yaml", FILE), "--prune")
+    same(subscribed(server), [])
+    waiting += send(server, "meanwhile", 2)
+
+    for _again in range(2):
+        server.ctl("apply", earlier, "--prune")
+
+    same(received(server, 4), sorted(waiting))
+
+
 @case("undelete: a subscription comes back with its start, filters and progress on every shard", gate=True)
 def _(context):
     shards = Shards(context, "a", "b")

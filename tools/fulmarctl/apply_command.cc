@@ -144,20 +144,29 @@ absl::StatusOr<WordsById> DefinitionsNow(Session& session, const DefinitionList&
   return words;
 }
 
-// Makes one; one that exists with other settings gets those of the file.
-absl::Status ApplyOne(Session& session, bool json, std::vector<std::string> words) {
-  const absl::Status created = RunWords(session, json, words);
-  if (!absl::IsAlreadyExists(created)) return created;
-  words[1] = "update";
-  return RunWords(session, json, words);
-}
-
 // Empty: the words lack the option.
 std::string ValueOf(const std::vector<std::string>& words, std::string_view option) {
   for (size_t at = 2; at + 1 < words.size() && words[at] != "--"; at += 2) {
     if (words[at] == option) return words[at + 1];
   }
   return "";
+}
+
+// A file's `from: latest` meant the time when the file was first applied. A new subscription would skip what a deleted one has awaited.
+absl::Status UndeleteIfKept(Session& session, bool json, const std::string& group, const std::string& topic) {
+  const absl::Status back = RunWords(session, json, {"subscription", "undelete", "--", group, topic});
+  const bool is_none_kept = absl::IsNotFound(back) || absl::IsAlreadyExists(back) || absl::IsFailedPrecondition(back);
+  return is_none_kept ? absl::OkStatus() : back;
+}
+
+// Makes one; one that exists with other settings gets those of the file.
+absl::Status ApplyOne(Session& session, bool json, std::vector<std::string> words) {
+  if (words[0] == "subscription" && ValueOf(words, "--from") == "latest")
+    FULMAR_RETURN_IF_ERROR(UndeleteIfKept(session, json, words[words.size() - 2], words.back()));
+  const absl::Status created = RunWords(session, json, words);
+  if (!absl::IsAlreadyExists(created)) return created;
+  words[1] = "update";
+  return RunWords(session, json, words);
 }
 
 absl::Status RestoreSubscription(Session& session, bool json, const std::vector<std::string>& words, const std::vector<std::string>& now) {
