@@ -1,6 +1,7 @@
 #include "services/broker/retention/awaited_messages.h"
 
 #include <algorithm>
+#include <optional>
 
 #include "services/broker/api/redrive_group.h"
 #include "services/broker/base/retry_topics.h"
@@ -8,6 +9,26 @@
 #include "services/common/base/status.h"
 
 namespace fulmar::broker {
+namespace {
+
+// A filter may still come for what the group has lately skipped, and health may offer a reset to what one has missed.
+int64_t FirstSkippedToKeep(const SkippedMessages& skipped, absl::Time now) {
+  const std::optional<SkippedMessages::Missed> missed = skipped.missed(now);
+  return std::min(skipped.MayGoBackTo(now), missed ? missed->first_offset : INT64_MAX);
+}
+
+// Nobody waits for skipped messages yet, so a day of them must not fill the disk. Those of an old backlog have had
+// their space all along, and stay until it is full.
+bool HasRoomForSkipped(const ShardContext& context, const Queue& queue, int64_t first) {
+  const log::LogStats log = context.log->Stats();
+  if (!IsTight(log) || !log.space.ok()) return log.space.ok();
+  common::CountVisits(common::kVisitsPerLookUp);
+  const auto oldest = context.state.index().Read(queue.id, std::max(first, queue.counters.min), queue.counters.next, 1);
+  const absl::Time of_backlog = context.env.clock.Now() - 2 * SkippedMessages::kComesBackWithin;
+  return !oldest.ok() || (!oldest->empty() && oldest->front().store_time_ms < absl::ToUnixMillis(of_backlog));
+}
+
+}  // namespace
 
 bool IsLook(const ShardContext& context, const Subscription& reader) {
   if (reader.activity.is_used()) return false;
@@ -63,11 +84,9 @@ void AwaitedMessages::Add(const ShardContext& context, const Subscription& reade
   const absl::Time now = context.env.clock.Now();
   for (size_t i = 0; i < cursors_.size(); ++i) {
     cursors_[i] = std::min(cursors_[i], FirstAwaitedBy(reader, from_ + i));
-    // A filter may still come for what the group has lately skipped. Nobody waits for that yet, so it gives way to
-    // sends.
     const SubscribedQueue* const own = reader.queues().Find(static_cast<int64_t>(from_ + i));
-    const int64_t skipped = own == nullptr ? INT64_MAX : own->skipped.MayGoBackTo(now);
-    if (skipped < cursors_[i] && !IsTight(context.log->Stats())) cursors_[i] = skipped;
+    const int64_t skipped = own == nullptr ? INT64_MAX : FirstSkippedToKeep(own->skipped, now);
+    if (skipped < cursors_[i] && HasRoomForSkipped(context, own->queue, skipped)) cursors_[i] = skipped;
   }
 }
 

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "services/broker/api/redrive_group.h"
+#include "services/broker/base/disk_claims.h"
 #include "services/broker/testing/retention_world.h"
 
 namespace fulmar::broker {
@@ -172,12 +173,16 @@ TEST_F(AwaitedMessagesTest, OnlyAConnectedBroadcastClientKeepsMessages) {
   EXPECT_EQ(Stored(), 0);
 }
 
-TEST_F(AwaitedMessagesTest, WhatAGroupHasSkippedOfAnOldBacklogStaysForAWorkerThatStartsLaterAndBlamesNobody) {
-  Start();
-  Subscribe("workers");
-  for (const char* const tag : {"paid", "refund"}) ASSERT_TRUE(Send("orders", {tag}, tag).ok());
-  Outlast();
-  const auto work = [this](const std::string& tag) {
+class SkippedBacklogTest : public AwaitedMessagesTest {
+ protected:
+  void StartWithOldBacklog() {
+    Start();
+    Subscribe("workers");
+    for (const char* const tag : {"paid", "refund"}) ASSERT_TRUE(Send("orders", {tag}, tag).ok());
+    Outlast();
+  }
+  // Returns how many messages a worker with this tag has finished in five minutes.
+  int Work(const std::string& tag) {
     const Filter filter = Filter::Parse(FilterKind::kTag, tag).value();
     int got = 0;
     for (int second = 0; second < 300; ++second) {
@@ -187,12 +192,44 @@ TEST_F(AwaitedMessagesTest, WhatAGroupHasSkippedOfAnOldBacklogStaysForAWorkerTha
       scheduler.RunFor(absl::Seconds(1));
     }
     return got;
-  };
+  }
+};
 
-  EXPECT_EQ(work("paid"), 1);
+TEST_F(SkippedBacklogTest, ItStaysForAWorkerThatStartsLaterAndBlamesNobody) {
+  StartWithOldBacklog();
+
+  EXPECT_EQ(Work("paid"), 1);
   ASSERT_EQ(counts.filtered, 1U);
   EXPECT_THAT(Overdue(), IsEmpty());
-  EXPECT_EQ(work("refund"), 1);
+  EXPECT_EQ(Work("refund"), 1);
+}
+
+TEST_F(SkippedBacklogTest, ItStaysOnADiskThatIsTight) {
+  files.SetCapacity(96 * kSegment);
+  StartWithOldBacklog();
+  clock_ahead += absl::Hours(80);
+  (void)Drain("noise", "filler");
+  while (!IsShort(Status().log) && Send("noise", {std::string(kSegment / 4, 'x')}).ok())
+    scheduler.RunFor(absl::Seconds(2));
+
+  EXPECT_EQ(Work("paid"), 1);
+  ASSERT_EQ(counts.filtered, 1U);
+  ASSERT_TRUE(IsTight(Status().log));
+  EXPECT_EQ(Work("refund"), 1);
+}
+
+TEST_F(SkippedBacklogTest, WhatAFilterHasMissedStaysWhileHealthOffersToBringIt) {
+  options.retention_time = absl::Hours(40);
+  StartWithOldBacklog();
+  ASSERT_EQ(Work("paid"), 1);
+  clock_ahead += absl::Hours(30);
+  ASSERT_EQ(Work("refund"), 0);
+
+  clock_ahead += absl::Hours(15);
+  Outlast();
+
+  ASSERT_TRUE(Rewind("workers").ok());
+  EXPECT_EQ(Work("refund"), 1);
 }
 
 TEST_F(AwaitedMessagesTest, ATopicsOwnLimitsStayHard) {
