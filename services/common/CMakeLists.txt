@@ -9,14 +9,12 @@ fulmar_library(fulmar_common HOT EXCEPTIONS
     files/files.cc
     encoding/gunzip.cc
     net/host_port.cc
-    net/http_request.cc
     net/listening_socket.cc
     monitoring/log.cc
     system/cgroups.cc
     system/cpu_limit.cc
     system/memory_limit.cc
     monitoring/metrics.cc
-    monitoring/metrics_server.cc
     options/option_values.cc
     options/options.cc
     threads/pool_executor.cc
@@ -33,6 +31,7 @@ fulmar_library(fulmar_common HOT EXCEPTIONS
     options/yaml_text.cc
     options/command_line.cc
   DEPS fulmar::isal fulmar::spdlog fulmar::prometheus fulmar::yaml ZLIB::ZLIB)
+target_link_libraries(fulmar_common PRIVATE fulmar::simdjson)
 add_subdirectory(sim)
 
 fulmar_test(common_test EXCEPTIONS
@@ -47,7 +46,6 @@ fulmar_test(common_test EXCEPTIONS
     net/host_port_test.cc
     monitoring/log_test.cc
     system/memory_limit_test.cc
-    monitoring/metrics_server_test.cc
     monitoring/metrics_test.cc
     options/option_values_test.cc
     options/options_test.cc
@@ -62,7 +60,7 @@ fulmar_test(common_test EXCEPTIONS
     threads/thread_role_test.cc
     options/yaml_text_test.cc
     options/command_line_test.cc
-  DEPS fulmar_common fulmar_sim fulmar::httplib
+  DEPS fulmar_common fulmar_sim
   LABELS unit core)
 
 # A program of its own, because the figures belong to the process.

@@ -22,7 +22,7 @@ fulmar_executable(fulmar
 
 fulmar_executable(fulmar-archive COLD
   SRCS archive/main.cc
-  DEPS fulmar_archive fulmar_config CLI11::CLI11)
+  DEPS fulmar_archive fulmar_config fulmar_http1 CLI11::CLI11)
 
 fulmar_test(fulmar_main_test
   SRCS config/client_memory.cc nodes/drains_file.cc nodes/nodes.cc nodes/nodes_test.cc config/replicas.cc config/replicas_test.cc nodes/shard_metrics.cc nodes/shard_tier.cc process/watchdog.cc process/watchdog_test.cc

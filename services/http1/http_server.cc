@@ -8,7 +8,6 @@
 #include <array>
 #include <cstdint>
 #include <optional>
-#include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -54,6 +53,7 @@ class HttpServer::Connection final : public Exchange,
  public:
   Connection(HttpServer& server, std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted)
       : server_(server),
+        id_(++server.last_id_),
         all_held_(server.held_),
         held_(*all_held_),
         socket_(std::move(socket)),
@@ -61,6 +61,8 @@ class HttpServer::Connection final : public Exchange,
         counted_(std::move(counted)) {}
 
   void Start() {
+    server_.connections_[id_] = shared_from_this();
+    if (server_.connections_.size() > server_.options_.max_connections) server_.connections_.begin()->second->Close();
     if (!server_.loop_.Watch(socket_->fd(), watched_, *this)) return Close();
     ProbeWhileIdle(socket_->fd());
     AwaitRequest(State::kHead, kHeadTime);
@@ -272,11 +274,12 @@ class HttpServer::Connection final : public Exchange,
     server_.loop_.Cancel(timer_);
     socket_->Close();
     server_.loop_.AtEndOfRound([self = shared_from_this()] {});  // further events of this round may name it
-    server_.connections_.erase(shared_from_this());
+    server_.connections_.erase(id_);
     DropCallbacks();
   }
 
   HttpServer& server_;
+  const uint64_t id_;
   const std::shared_ptr<common::HeldBytes> all_held_;
   common::HeldBytes held_;
   const std::unique_ptr<common::Socket> socket_;
@@ -298,20 +301,17 @@ class HttpServer::Connection final : public Exchange,
 };
 
 HttpServer::~HttpServer() {
-  for (const std::shared_ptr<Connection>& connection : connections_) connection->DropCallbacks();
+  for (const auto& [id, connection] : connections_) connection->DropCallbacks();
 }
 
 void HttpServer::Stop() {
   is_stopping_ = true;
-  for (const std::shared_ptr<Connection>& connection : std::vector(connections_.begin(), connections_.end()))
-    connection->Stop();
+  for (const auto& [id, connection] : auto(connections_)) connection->Stop();
 }
 
 void HttpServer::Add(std::unique_ptr<common::Socket> socket, std::shared_ptr<void> counted) {
   loop_.Post([this, socket = std::move(socket), counted = std::move(counted)]() mutable {
-    const auto connection = std::make_shared<Connection>(*this, std::move(socket), std::move(counted));
-    connections_.insert(connection);
-    connection->Start();
+    std::make_shared<Connection>(*this, std::move(socket), std::move(counted))->Start();
   });
 }
 

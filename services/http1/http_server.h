@@ -2,10 +2,11 @@
 #define FULMAR_HTTP1_HTTP_SERVER_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 
@@ -38,7 +39,7 @@ class Exchange {
 };
 using ExchangePtr = std::shared_ptr<Exchange>;
 
-// Speaks HTTP/1.1 on connections that a Listener has accepted, one request at a time on each.
+// Speaks HTTP/1.1 on connections that others have accepted, one request at a time on each.
 // Owns: the connections. Borrows: the loop, which must have stopped before this is destroyed.
 class HttpServer {
  public:
@@ -49,6 +50,7 @@ class HttpServer {
     absl::Duration idle_time;  // between two requests of a connection
     size_t max_held_bytes;     // of all requests and answers
     size_t small_bytes;        // a connection that holds no more always has room, so that large ones lock nobody out
+    size_t max_connections = SIZE_MAX;  // Of more, the oldest is closed.
     // Is told of each error that a request is answered with through `error_response`.
     std::function<void(const RequestHead&, const absl::Status& why, int http_status)> on_refusal = nullptr;
   };
@@ -70,7 +72,8 @@ class HttpServer {
   const Handler handler_;
   bool is_stopping_ = false;
   const std::shared_ptr<common::HeldBytes> held_ = std::make_shared<common::HeldBytes>();
-  std::set<std::shared_ptr<Connection>> connections_;
+  std::map<uint64_t, std::shared_ptr<Connection>> connections_;  // in the order of their coming
+  uint64_t last_id_ = 0;
 };
 
 }  // namespace fulmar::http1

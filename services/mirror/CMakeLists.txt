@@ -5,7 +5,7 @@ fulmar_library(fulmar_classic_caller COLD SRCS caller.cc loose_json.cc DEPS fulm
 fulmar_library(fulmar_mirror COLD
   SRCS broker_settings.cc checkpoint.cc commands.cc definitions.cc differences.cc fulmar_target.cc leftovers.cc mirror.cc origin.cc plan.cc positions.cc queue_reader.cc
        queue_scan.cc report.cc rocketmq_source.cc topic_copy.cc verdict.cc
-  DEPS fulmar_classic_caller)
+  DEPS fulmar_classic_caller fulmar_http1)
 
 # Says whether a cluster can move, and converts its files. yaml-cpp throws.
 fulmar_library(fulmar_mirror_check COLD EXCEPTIONS

@@ -14,9 +14,9 @@
 #include "services/common/base/status.h"
 #include "services/common/files/posix_files.h"
 #include "services/common/monitoring/log.h"
-#include "services/common/monitoring/metrics_server.h"
 #include "services/common/monitoring/process_metrics.h"
 #include "services/common/system/system_clock.h"
+#include "services/http1/metrics_server.h"
 #include "services/mirror/mirror.h"
 #include "services/mirror/verdict.h"
 
@@ -155,10 +155,10 @@ absl::Status Run(const MirrorOptions& options) {
   const Mirror mirror(std::move(checked), files, clock);
   common::Metrics metrics;
   const std::vector<common::Metrics::Callback> shown = AddMetrics(metrics, mirror);
-  std::unique_ptr<common::MetricsServer> page;
+  std::unique_ptr<http1::MetricsServer> page;
   if (!options.metrics.empty()) {
-    FULMAR_ASSIGN_OR_RETURN(page, common::MetricsServer::Start(options.metrics, metrics,
-                                                               [&mirror] { return mirror.MakeReport().Health(); }));
+    FULMAR_ASSIGN_OR_RETURN(page, http1::MetricsServer::Start(options.metrics, metrics,
+                                                              [&mirror] { return mirror.MakeReport().Health(); }));
   }
   FULMAR_LOG(kInfo, "mirror_started", {{"data", options.data}, {"metrics_port", page == nullptr ? 0 : page->port()}});
   while (!IsToldToEnd(kBetweenReports)) {

@@ -24,11 +24,11 @@
 #include "services/common/files/files.h"
 #include "services/common/files/posix_files.h"
 #include "services/common/monitoring/log.h"
-#include "services/common/monitoring/metrics_server.h"
 #include "services/common/monitoring/process_metrics.h"
 #include "services/common/system/system_clock.h"
 #include "services/common/threads/thread_executor.h"
 #include "services/fulmar/config/config.h"
+#include "services/http1/metrics_server.h"
 
 namespace fulmar::archive {
 namespace {
@@ -129,10 +129,10 @@ absl::StatusOr<Writer::Totals> Archive(const ArchiveOptions& options, Parts& par
     end = std::move(how);
     ended.Notify();
   });
-  std::unique_ptr<common::MetricsServer> page;
+  std::unique_ptr<http1::MetricsServer> page;
   if (!options.metrics.empty()) {
     FULMAR_ASSIGN_OR_RETURN(
-        page, common::MetricsServer::Start(options.metrics, metrics, [&archiver] { return archiver.health(); }));
+        page, http1::MetricsServer::Start(options.metrics, metrics, [&archiver] { return archiver.health(); }));
   }
   FULMAR_LOG(kInfo, "archive_started",
              {{"metrics_port", page == nullptr ? 0 : page->port()}, {"version", std::string(Version())}});

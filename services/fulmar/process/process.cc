@@ -114,9 +114,9 @@ void Process::ShowClientMemory() {
 
 absl::Status Process::Serve() {
   // First: a server that has taken a call cannot end before its services have started.
-  std::unique_ptr<common::MetricsServer> metrics;
+  std::unique_ptr<http1::MetricsServer> metrics;
   if (!options_.server.metrics.empty()) {
-    absl::StatusOr<std::unique_ptr<common::MetricsServer>> started = common::MetricsServer::Start(
+    absl::StatusOr<std::unique_ptr<http1::MetricsServer>> started = http1::MetricsServer::Start(
         options_.server.metrics, machine_.metrics, [this] { return health(); }, [this] { return Note(); },
         [this] { return CheckTakesClients(); });
     if (!started.ok()) {

@@ -18,7 +18,6 @@
 #include "services/common/base/status.h"
 #include "services/common/grpc/grpc_server.h"
 #include "services/common/grpc/tls_certificate.h"
-#include "services/common/monitoring/metrics_server.h"
 #include "services/common/monitoring/process_metrics.h"
 #include "services/common/security/access_control.h"
 #include "services/common/security/file_watch.h"
@@ -31,6 +30,7 @@
 #include "services/fulmar/process/channels.h"
 #include "services/fulmar/process/replica_link.h"
 #include "services/fulmar/process/roles.h"
+#include "services/http1/metrics_server.h"
 #include "services/index/ports.h"
 #include "services/v2/rpc_metrics.h"
 
@@ -222,7 +222,7 @@ class Process {
   std::vector<index::DoneStatus> when_drained_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<common::GrpcServer> server_;
   std::vector<common::Metrics::Callback> client_memory_;  // of the server
-  std::unique_ptr<common::MetricsServer> metrics_server_;
+  std::unique_ptr<http1::MetricsServer> metrics_server_;
 };
 
 }  // namespace fulmar

@@ -1,4 +1,4 @@
-#include "services/common/monitoring/metrics_server.h"
+#include "services/http1/metrics_server.h"
 
 #include <httplib.h>
 #include <netinet/in.h>
@@ -7,22 +7,26 @@
 #include <atomic>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
-#include "services/common/system/fd.h"
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include "absl/strings/str_cat.h"
+#include "services/common/system/fd.h"
 
-namespace fulmar::common {
+namespace fulmar::http1 {
 namespace {
 
+using common::Counter;
+using common::Fd;
+using common::Metrics;
 using ::testing::HasSubstr;
 
 class MetricsServerTest : public ::testing::Test {
  protected:
   MetricsServerTest() {
-    auto started = MetricsServer::Start("127.0.0.1:0", metrics_, [this] {
-      return healthy_ ? absl::OkStatus() : absl::DataLossError("sync of the log failed");
-    }, [this] { return note_.load(); });
+    auto started = MetricsServer::Start(
+        "127.0.0.1:0", metrics_,
+        [this] { return healthy_ ? absl::OkStatus() : absl::DataLossError("sync of the log failed"); },
+        [this] { return note_.load(); });
     EXPECT_TRUE(started.ok()) << started.status();
     server_ = *std::move(started);
   }
@@ -91,9 +95,9 @@ TEST_F(MetricsServerTest, WhatIsNoRequestIsToldSo) {
 }
 
 TEST_F(MetricsServerTest, APortThatIsTakenIsAnErrorWithAReason) {
-  const absl::Status status =
-      MetricsServer::Start(absl::StrCat("127.0.0.1:", server_->port()), metrics_, [] { return absl::OkStatus(); })
-          .status();
+  const absl::Status status = MetricsServer::Start(absl::StrCat("127.0.0.1:", server_->port()), metrics_, [] {
+                                return absl::OkStatus();
+                              }).status();
 
   EXPECT_EQ(status.code(), absl::StatusCode::kUnavailable);
   EXPECT_THAT(std::string(status.message()), HasSubstr("Address already in use"));
@@ -107,4 +111,4 @@ TEST_F(MetricsServerTest, AnAddressThatIsNoneIsRefused) {
 }
 
 }  // namespace
-}  // namespace fulmar::common
+}  // namespace fulmar::http1
