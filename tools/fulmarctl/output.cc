@@ -4,23 +4,20 @@
 #include <cstdint>
 #include <iostream>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "services/common/encoding/wire_reader.h"
 
 namespace fulmar::ctl {
 namespace {
 
 // Length in bytes of the UTF-8 character at the front, 0 when it is none.
 size_t Utf8Length(std::string_view text) {
-  const auto byte = [&](size_t i) { return static_cast<unsigned char>(text[i]); };
-  const unsigned char first = byte(0);
-  if (first < 0x80) return 1;
-  const size_t length = first >= 0xF0 && first < 0xF5 ? 4 : first >= 0xE0 && first < 0xF0 ? 3 : first >= 0xC2 && first < 0xE0 ? 2 : 0;
-  if (length == 0 || text.size() < length) return 0;
-  for (size_t i = 1; i < length; ++i) {
-    if ((byte(i) & 0xC0) != 0x80) return 0;
+  for (size_t length = 1; length <= std::min<size_t>(4, text.size()); ++length) {
+    if (wire::IsUtf8(text.substr(0, length))) return length;
   }
-  return length;
+  return 0;
 }
 
 size_t Columns(std::string_view text) {
@@ -102,16 +99,8 @@ std::string PreviewText(std::string_view bytes, size_t whole_bytes, size_t colum
 }
 
 bool IsPlainText(std::string_view bytes) {
-  while (!bytes.empty()) {
-    const size_t length = Utf8Length(bytes);
-    if (length == 0) return false;
-    if (length == 1) {
-      const char c = bytes[0];
-      if ((c >= 0 && c < 0x20 && c != '\n' && c != '\r' && c != '\t') || c == 0x7F) return false;
-    }
-    bytes.remove_prefix(length);
-  }
-  return true;
+  const auto is_control = [](unsigned char c) { return absl::ascii_iscntrl(c) && c != '\n' && c != '\r' && c != '\t'; };
+  return wire::IsUtf8(bytes) && std::ranges::none_of(bytes, is_control);
 }
 
 std::string CellText(std::string_view said) { return said.empty() ? "-" : PreviewText(said, said.size(), said.size() + 1); }

@@ -29,6 +29,11 @@ TEST(PlainTextTest, TellsTextFromBinary) {
   EXPECT_FALSE(IsPlainText("\xff\xfe"));
   EXPECT_FALSE(IsPlainText("\xe2\x82"));
   EXPECT_FALSE(IsPlainText("\x1b[31m"));
+  for (const char* const invalid : {"\xed\xa0\x80", "\xe0\x80\xaf", "\xf0\x80\x80\xaf", "\xf4\x90\x80\x80"}) {
+    EXPECT_FALSE(IsPlainText(invalid));
+    EXPECT_EQ(PreviewText(invalid, std::string_view(invalid).size(), 40), "(binary)");
+    EXPECT_TRUE(EscapedText(invalid).starts_with("\\x"));
+  }
 }
 
 TEST(PreviewTextTest, ShowsTheBeginningOnOneLine) {

@@ -1,5 +1,7 @@
 #include "services/common/encoding/wire_reader.h"
 
+#include <simdjson.h>
+
 #include <cstring>
 
 namespace fulmar::wire {
@@ -85,35 +87,6 @@ bool Reader::SkipGroup() {
   return true;
 }
 
-bool IsUtf8(std::string_view text) {
-  const auto* at = reinterpret_cast<const uint8_t*>(text.data());
-  const uint8_t* const end = at + text.size();
-  const auto follows = [&](int n, uint8_t low, uint8_t high) {  // the first continuation byte has limits of its own
-    if (end - at <= n || at[1] < low || at[1] > high) return false;
-    for (int i = 2; i <= n; ++i)
-      if ((at[i] & 0xc0) != 0x80) return false;
-    at += n + 1;
-    return true;
-  };
-  while (at != end) {
-    uint64_t eight;
-    if (end - at >= 8 && (std::memcpy(&eight, at, 8), (eight & 0x8080808080808080ull) == 0)) {
-      at += 8;
-      continue;
-    }
-    const uint8_t lead = *at;
-    if (lead < 0x80) ++at;
-    else if (lead < 0xc2) return false;
-    else if (lead < 0xe0) { if (!follows(1, 0x80, 0xbf)) return false; }
-    else if (lead == 0xe0) { if (!follows(2, 0xa0, 0xbf)) return false; }
-    else if (lead == 0xed) { if (!follows(2, 0x80, 0x9f)) return false; }
-    else if (lead < 0xf0) { if (!follows(2, 0x80, 0xbf)) return false; }
-    else if (lead == 0xf0) { if (!follows(3, 0x90, 0xbf)) return false; }
-    else if (lead < 0xf4) { if (!follows(3, 0x80, 0xbf)) return false; }
-    else if (lead == 0xf4) { if (!follows(3, 0x80, 0x8f)) return false; }
-    else return false;
-  }
-  return true;
-}
+bool IsUtf8(std::string_view text) { return simdjson::validate_utf8(text.data(), text.size()); }
 
 }  // namespace fulmar::wire
