@@ -39,7 +39,6 @@ bool IsFarBehind(const Entry* first_lacking, LogPosition begin, LogPosition end,
   return end.value - first_lacking->begin.value > kFewBytes && now - absl::FromUnixMillis(first_lacking->time_ms) > absl::Seconds(2);
 }
 
-bool Contains(const std::vector<uint64_t>& ids, uint64_t id) { return std::find(ids.begin(), ids.end(), id) != ids.end(); }
 
 }  // namespace
 
@@ -410,7 +409,7 @@ void LogImpl::OnStoreChunk(StoreChunk chunk, uint32_t format) {
   if (chunk.asked_by == 0) {
     segment_intake_.OnChunk(chunk);
     store_intake_.OnChunk(std::move(chunk));
-  } else if (gives && !stopping_ && (Contains(state_.voters, chunk.asked_by) || Contains(state_.learners, chunk.asked_by))) {
+  } else if (gives && !stopping_ && (std::ranges::contains(state_.voters, chunk.asked_by) || std::ranges::contains(state_.learners, chunk.asked_by))) {
     store_giver_.OnAsk(chunk, format, LastApplied());
   }
 }
@@ -456,7 +455,7 @@ absl::Status LogImpl::LeavesMajority(const std::vector<MemberChange>& changes) c
   if (voters.size() >= state_.voters.size()) return absl::OkStatus();
   const std::vector<RaftPeer> peers = core_->Peers();
   const auto active = std::count_if(peers.begin(), peers.end(), [&](const RaftPeer& peer) {
-    return Contains(voters, peer.id) && TakesPart(peer);
+    return std::ranges::contains(voters, peer.id) && TakesPart(peer);
   });
   if (2 * static_cast<size_t>(active) > voters.size()) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat("of the ", voters.size(), " replicas that would stay with a vote only ", active,
@@ -481,7 +480,7 @@ void LogImpl::ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocabl
     const auto type = item.kind == MemberChange::Kind::kAddVoter  ? RaftConfChange::Type::kAddVoter
                       : item.kind == MemberChange::Kind::kRemove ? RaftConfChange::Type::kRemove
                                                                  : RaftConfChange::Type::kAddLearner;
-    if (type == RaftConfChange::Type::kAddVoter && !Contains(state_.voters, item.id)) {
+    if (type == RaftConfChange::Type::kAddVoter && !std::ranges::contains(state_.voters, item.id)) {
       const std::vector<RaftPeer> peers = core_->Peers();
       const auto peer = std::find_if(peers.begin(), peers.end(), [&](const RaftPeer& other) { return other.id == item.id; });
       if (peer == peers.end()) return fail(absl::FailedPreconditionError(absl::StrCat("replica ", item.id, " has no log yet: add it as a learner and wait")));

@@ -28,8 +28,6 @@ namespace {
 
 constexpr absl::Duration kTimeToAnswer = absl::Seconds(2);
 
-bool IsAmong(const std::vector<uint64_t>& ids, uint64_t id) { return std::ranges::count(ids, id) > 0; }
-
 // Differs for each log and each state of it, so that no script and no old command line confirms another loss.
 std::string ConfirmationFor(const log::LeftReplica& replica) {
   return absl::StrCat("lose-", replica.shard_name, "-after-", replica.last_index.value, "-term-", replica.term.value);
@@ -44,7 +42,9 @@ absl::Status CheckOthersAreGone(const ProcessOptions& options, const DataPart& p
                                                    ".replicas: the others are asked whether they are really gone"));
   for (const std::string& text : replicas) {
     FULMAR_ASSIGN_OR_RETURN(const Replica replica, ParseReplica(text));
-    if (IsAmong(survivors, replica.id) || !SomebodyAnswers(options.server, replica.endpoint, kTimeToAnswer)) continue;
+    if (std::ranges::contains(survivors, replica.id) ||
+        !SomebodyAnswers(options.server, replica.endpoint, kTimeToAnswer))
+      continue;
     return absl::FailedPreconditionError(absl::StrCat("replica ", replica.id, " at ", replica.endpoint,
                                                       " answers. With a majority of the replicas nothing is lost: "
                                                       "start the others instead. If they are gone for good, stop this "
@@ -122,7 +122,7 @@ absl::Status CheckMajorityIsLost(const log::LeftReplica& replica, const std::vec
   const std::string voters =
       absl::StrCat("the voters of '", replica.shard_name, "' (", absl::StrJoin(replica.voters, ", "), ")");
   for (const uint64_t id : survivors) {
-    if (!IsAmong(replica.voters, id))
+    if (!std::ranges::contains(replica.voters, id))
       return absl::FailedPreconditionError(
           absl::StrCat("replica ", id, " is not among ", voters, ". If no voter is left, leave out --survivors"));
   }
@@ -185,7 +185,7 @@ absl::Status Recover(const ProcessOptions& options, RecoverArguments arguments) 
   std::ranges::sort(survivors);
   survivors.erase(std::unique(survivors.begin(), survivors.end()), survivors.end());
   FULMAR_ASSIGN_OR_RETURN(const uint64_t own, OwnReplicaId(logs.files, options, arguments.role));
-  if (IsAmong(survivors, own)) return RecoverSurvivor(logs.files, options, arguments);
+  if (std::ranges::contains(survivors, own)) return RecoverSurvivor(logs.files, options, arguments);
   RestoreArguments empty;
   empty.data = options.server.data;
   empty.joins = ReplicasOfServer(arguments.role, options).value_or(ReplicaSet()).joins;
