@@ -114,7 +114,7 @@ std::optional<index::SubscriptionRemains> OffsetCore::RemainsOf(const Subscripti
     auto copies = state_.ReadProgress(RowsOfHolder(shard), group.name, topic.topic_id);
     if (!copies.ok()) continue;
     for (const index::QueueProgress& progress : index::MergeChanges(*std::move(copies))) {
-      if (progress.generation == generation && progress.instance.empty() && index::LowestOpen(progress) > 0)
+      if (progress.generation == generation && progress.instance.empty())
         remains.positions.push_back({.shard = shard, .queue = progress.queue, .offset = index::LowestOpen(progress)});
     }
   }

@@ -5,6 +5,7 @@ import time
 
 from classic_consumer import Member
 from harness import case, check, same, until
+from kept_messages import QUICK, SECONDS, first_offset, outlive_retention
 from retry_owners import lags, with_retries
 from shards import Shards
 
@@ -71,6 +72,33 @@ def _(context):
         server.ctl("apply", earlier, "--prune")
 
     same(received(server, 4), sorted(waiting))
+
+
+@case("undelete: what the retention has removed meanwhile counts as lost, and health says so", gate=True)
+def _(context):
+    server = context.server(*QUICK)
+    server.ctl("topic", "create", "t", "--queues", 1)
+    for group in ("begun", "idle", "whole"):
+        server.ctl("group", "create", group)
+        server.ctl("subscription", "create", group, "t")
+    send(server, "done", 2)
+    received(server, 2, "begun")
+    send(server, "waits", 3)
+    await_stored_progress()
+    for group in ("begun", "idle"):
+        server.ctl("subscription", "delete", group, "t", "--force")
+    server.ctl("group", "delete", "whole")
+    outlive_retention(server)
+    until(lambda: first_offset(server, "t") == 5, SECONDS, "the messages go")
+
+    for group in ("begun", "idle"):
+        server.ctl("subscription", "undelete", group, "t")
+    server.ctl("group", "undelete", "whole")
+
+    for group, lost in (("begun", 3), ("idle", 5), ("whole", 5)):
+        series = f'fulmar_broker_group_balance_messages{{group="{group}",part="removed",topic="t"}}'
+        until(lambda series=series, lost=lost: server.metric(series) == lost, 10, f"the balance of {group}")
+    until(lambda: "Retention removes messages of t" in server.run_ctl("cluster", "health").stdout, SECONDS, "health")
 
 
 @case("undelete: a subscription comes back with its start, filters and progress on every shard", gate=True)

@@ -8,9 +8,9 @@
 namespace fulmar::broker {
 
 // Lets the new place of a subscription that was brought back begin at the oldest messages that were open at its
-// deletion. It does nothing for other subscriptions, and in queues that have progress already. The caller stores the
-// progress.
-void ResumeProgress(const ShardContext& context, const index::SubscriptionDefinition& stored, Subscription& place);
+// deletion. Those that the retention has removed meanwhile count as lost. It does nothing for other subscriptions, and
+// in queues that have progress already. The caller stores the progress.
+void ResumeProgress(ShardContext& context, const index::SubscriptionDefinition& stored, Subscription& place);
 
 }  // namespace fulmar::broker
 
