@@ -120,14 +120,19 @@ absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const Wai
   return Add(subscription, wish);
 }
 
-// A script that consumes by the subscription's only filter is a member, so that it skips the other messages.
+// A script that consumes by the subscription's only filter is a member, so that it skips the other messages. So is one
+// whose messages the present members would skip. In an idle group, it must not make the time of their filters run.
 bool GroupFilters::IsGuest(Subscription& subscription, const ReceiveCommand& command) const {
   if (command.client.guest == ClientRef::Guest::kNo || !SharesMessages(subscription)) return false;
-  const auto differs = [&command](const Takers::Taker& taker) {
-    return taker.IsOfGroup() && !(taker.filter == command.filter);
-  };
-  return command.client.guest == ClientRef::Guest::kLooks || subscription.takers.heard() == 0 ||
-         std::ranges::any_of(subscription.takers.all(), differs);
+  if (command.client.guest == ClientRef::Guest::kLooks || subscription.takers.heard() == 0) return true;
+  bool has_others = false, are_others_here = false;
+  for (const Takers::Taker& taker : subscription.takers.all()) {
+    if (!taker.IsOfGroup() || taker.filter == command.filter) continue;
+    if (!command.filter.Beyond(taker.filter)) return true;
+    has_others = true;
+    are_others_here = are_others_here || !taker.members.empty();
+  }
+  return has_others && !are_others_here;
 }
 
 absl::StatusOr<uint64_t> GroupFilters::AddGuest(Subscription& subscription, const Wish& wish) {
