@@ -102,11 +102,13 @@ void Carrier::Append(index::QueueId id, std::vector<WalkedMessage> messages) {
   };
   const auto appends = std::make_shared<Appends>();
   appends->done = ThenStep();
+  const int64_t from = std::max(messages.front().entry.offset, queue->counters.min);
+  const auto still = context_.state.index().Read(id, from, messages.back().entry.offset + 1, SIZE_MAX);
+  if (!still.ok()) return appends->OneIsDone(still.status());
   for (const auto& [entry, record] : messages) {
-    const auto still =
-        context_.state.index().Read(id, std::max(entry.offset, queue->counters.min), entry.offset + 1, 1);
-    if (still.ok() && still->empty()) continue;  // removed while it was read
-    if (!still.ok() || !record.ok()) return appends->OneIsDone(still.ok() ? record.status() : still.status());
+    if (!std::ranges::binary_search(*still, entry.offset, {}, &index::QueueEntry::offset))
+      continue;  // removed while it was read
+    if (!record.ok()) return appends->OneIsDone(record.status());
     ++appends->open;
     context_.log->Append(log::RecordType::kCarriedMessage,
                          EncodeCarriedMessage({entry.position, entry.held, record->view()}), log::Durability::kSync,
