@@ -1,5 +1,6 @@
 """Message groups keep their order through the C++ client, whatever happens to connections, leaders and rights."""
 
+import collections
 import concurrent.futures
 import contextlib
 import functools
@@ -120,14 +121,23 @@ FAULTS = [
 ]
 
 
-def late_calls(calls):
-    """Stricter than the promise: the later message need not be acknowledged yet."""
-    highest, late = {}, []
-    for one in sorted(calls, key=lambda one: one.wall_ms):
-        if int(one.body) < highest.get(one.group, 0):
-            late.append(f"{one.group}/{int(one.body)} after {highest[one.group]}")
-        highest[one.group] = max(int(one.body), highest.get(one.group, 0))
-    return late
+def late_calls(members):
+    """Stricter than the promise: the later message need not be acknowledged yet.
+
+    A fault can take a message from a running listener. If that finishes after later messages, these must come again."""
+    all_calls = collections.Counter(
+        (one.group, int(one.body)) for member in members for one in member.consumer.deliveries()
+    )
+    overtaken = {step for step, calls in all_calls.items() if calls > 1}
+    last, late = {}, []
+    for one in sorted((one for member in members for one in member.calls()), key=lambda one: one.wall_ms):
+        step = int(one.body)
+        if step < last.get(one.group, 0):
+            if (one.group, step - 1) not in overtaken:
+                late.append(f"{one.group}/{step} after {last[one.group]}")
+            overtaken.discard((one.group, step - 1))
+        last[one.group] = step
+    return late + [f"{group} ends on {step}" for group, step in last.items() if step != STEPS - 1]
 
 
 @case("C++ client: through cuts, freezes and changes of leaders and rights, no listener goes back in a message group")
@@ -166,8 +176,7 @@ def _(context):
 
             call(victim.consumer, "work", ms=0)
             until(lambda: time.sleep(0.5) or total(cluster.registry, "group", "g", "lag") == 0, 2 * SECONDS, "all done")
-            calls = [one for member in members for one in member.calls()]
-            same(late_calls(calls)[:5], [], f"late calls after {fault.__name__}")
+            same(late_calls(members)[:5], [], f"late calls after {fault.__name__}")
 
         same(sent - {one.message_id for member in members for one in member.consumer.deliveries()}, set(), "lost")
         check(any(call(member.consumer, "status")["dropped"] for member in members), "no fault has had an effect")
