@@ -262,6 +262,7 @@ class ShardInspector final : public Inspector {
   void AddMissed(const Subscription& subscription, Reading& reading) const {
     const absl::Time now = context_.env.clock.Now();
     for (const auto& queue : subscription.queues()) {
+      reading.missed_and_removed += queue->skipped.removed(now);
       const std::optional<SkippedMessages::Missed> missed = queue->skipped.missed(now);
       if (!missed) continue;
       reading.missed += missed->messages;

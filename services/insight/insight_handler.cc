@@ -23,7 +23,6 @@
 #include "services/insight/history.h"
 #include "services/insight/lag_causes.h"
 #include "services/insight/message_problems.h"
-#include "services/insight/missed_messages.h"
 #include "services/insight/ranking.h"
 #include "services/v2/status_convert.h"
 
@@ -146,7 +145,6 @@ void InsightHandler::LookAtMessages(Call* call, const absl::StatusOr<Summary>& s
                                     v1::GetHealthResponse* response) {
   if (summary.ok()) {
     AddMessageProblems(*summary, env_.clock.Now(), *response->mutable_problems());
-    AddMissedMessages(*summary, *response->mutable_problems());
     if (std::optional<v1::Finding> doubt = FirstUnjudged(summary->groups))
       *response->add_problems() = *std::move(doubt);
     response->set_troubled_groups(summary->totals.troubled_groups());

@@ -403,6 +403,7 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
   out.set_filters_differ(reading.filters_differ);
   out.set_selects_channels(reading.selects_channels);
   out.set_missed(reading.missed);
+  out.set_missed_and_removed(reading.missed_and_removed);
   if (reading.missed > 0) *out.mutable_missed_since() = v2edge::ToProto(reading.missed_since);
   if (reading.retries.lag > 0) {
     v1::Backlog& retries = *out.mutable_retries();

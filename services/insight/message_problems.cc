@@ -63,6 +63,18 @@ constexpr Cause kRemoving{"removing", v1::Finding::DEGRADED,
                           "Retention removes messages of {topic} before {group} consumes them: {messages} so far, the "
                           "last one {seconds} s ago.",
                           "Add consumers, or let the topic keep its messages longer."};
+// These two are only notes, because a filter that was widened on purpose may not want old messages.
+constexpr Cause kFilterMissed{
+    "filter_missed", v1::Finding::NOTE,
+    "A filter of {group} takes messages of {topic} that were skipped too long before it came: {messages}.",
+    "If the group needs them, run `fulmarctl group reset-offset {group} --topic {topic} --time {time}`. That also "
+    "repeats what it has finished since then."};
+constexpr Cause kFilterMissedRemoved{
+    "filter_missed_removed", v1::Finding::NOTE,
+    "A filter of {group} takes messages of {topic} that were skipped, and that the retention had removed before it "
+    "came: up to {messages}.",
+    "If the group needs them, their producers must send them again. Declare the filters of consumers that can be away "
+    "for days: `fulmarctl subscription update --help`."};
 constexpr Cause kGivingUp{
     "giving_up", v1::Finding::DEGRADED,
     "Clients of {group} give up messages of {topic} after the last attempt: {messages} so far, "
@@ -94,8 +106,8 @@ constexpr Cause kRetriesOverdue{
 constexpr Cause kDeadLettersOverdue{
     "dead_letters_overdue", v1::Finding::NOTE,
     "Dead letters of {group} stay beyond the retention, because some of them wait for your decision. They take {size}.",
-    "Send them again with `fulmarctl dlq retry {group}`. If nobody needs them, let them go: "
-    "`fulmarctl dlq dismiss {group}`."};
+    "Send them again with `fulmarctl dlq retry {group}`, or with `dlq redrive` in a broadcast group. If nobody needs "
+    "them, let them go: `fulmarctl dlq dismiss {group}`."};
 constexpr Cause kMergeUnfinished{
     "merge_unfinished", v1::Finding::DEGRADED,
     "The merge into {into} has not ended, so messages may still wait in {topic}, which nobody reads.",
@@ -160,6 +172,32 @@ void AddFullTopics(const Summary& summary, Findings& problems) {
                                             {"shards", absl::StrJoin(topic.full_on(), ", ")},
                                             {"limits", absl::StrJoin(limits, ", ")},
                                             {"limit", absl::StrCat(limit)}}));
+  }
+  AddTheWorst(std::move(found), problems);
+}
+
+// A reset to a time after the oldest waiting message would skip that.
+std::string TimeOfResetFor(const v1::Reading& reading) {
+  absl::Time time = v2edge::FromProto(reading.missed_since());
+  if (reading.backlog().has_oldest()) time = std::min(time, v2edge::FromProto(reading.backlog().oldest()));
+  return absl::FormatTime("%FT%H:%M:%E3SZ", time, absl::UTCTimeZone());
+}
+
+void AddLateFilters(const Summary& summary, Findings& problems) {
+  std::vector<v1::Finding> found;
+  for (const v1::GroupFigures& group : summary.groups) {
+    for (const v1::Reading& reading : group.readings()) {
+      if (reading.missed_and_removed() > 0) {
+        found.push_back(OfMessages(kFilterMissedRemoved, {{"group", group.name()},
+                                                          {"topic", reading.topic()},
+                                                          {"messages", absl::StrCat(reading.missed_and_removed())}}));
+      }
+      if (reading.missed() == 0) continue;
+      found.push_back(OfMessages(kFilterMissed, {{"group", group.name()},
+                                                 {"topic", reading.topic()},
+                                                 {"messages", absl::StrCat(reading.missed())},
+                                                 {"time", TimeOfResetFor(reading)}}));
+    }
   }
   AddTheWorst(std::move(found), problems);
 }
@@ -264,6 +302,7 @@ void AddMessageProblems(const Summary& summary, absl::Time now, Findings& proble
     }
   }
   AddTheWorst(std::move(losses), problems);
+  AddLateFilters(summary, problems);
   if (const int64_t letters = summary.totals.waiting_dead_letters(); letters > 0)
     problems.Add(OfMessages(kDeadLetters, {{"letters", absl::StrCat(letters)}}));
 }

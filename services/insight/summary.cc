@@ -91,6 +91,7 @@ void AddReading(const v1::Reading& one, v1::Reading& sum) {
   if (one.missed() > 0 && (sum.missed() == 0 || IsBefore(one.missed_since(), sum.missed_since())))
     *sum.mutable_missed_since() = one.missed_since();
   sum.set_missed(sum.missed() + one.missed());
+  sum.set_missed_and_removed(sum.missed_and_removed() + one.missed_and_removed());
   sum.mutable_fronts()->MergeFrom(one.fronts());
   sum.mutable_failing()->MergeFrom(one.failing());
   if (one.has_course()) AddCourse(one.course(), *sum.mutable_course());

@@ -15,7 +15,6 @@ def _(context):
             "insight/lag_causes.cc",
             "insight/stuck_causes.cc",
             "insight/message_problems.cc",
-            "insight/missed_messages.cc",
         )
     )
     codes = set(re.findall(r'"(\w+)",\s+(?:Severity|v1::Finding)::', tables))

@@ -4,10 +4,12 @@ import json
 import re
 
 import classic_consumer as classic
+from classic_client import Client
 from classic_consumer import Consumer, Member
 from classic_groups import fill, offsets, topic_with
 from differing_members import store_tagged
 from harness import case, same, until
+from kept_messages import LARGE, first_offset
 from message_client import HTTP, Caller, handles, http_of, texts
 from shards import Shards
 from subscriptions import filters
@@ -33,6 +35,11 @@ def work(server, tag, count):
 
 def lag(server):
     return server.json("group", "describe", "g")["lag"]
+
+
+def problems(server, code):
+    health = json.loads(server.run_ctl("--output", "json", "cluster", "health").stdout)
+    return [one for one in health["problems"] if one["code"] == code]
 
 
 @case("late filters: workers that start one after the other on a backlog each get theirs", gate=True)
@@ -88,8 +95,7 @@ def _(context):
     clock.set_ahead(27 * HOUR)
 
     def missed():
-        problems = json.loads(server.run_ctl("--output", "json", "cluster", "health").stdout)["problems"]
-        return [one for one in problems if one["code"] == "filter_missed"]
+        return problems(server, "filter_missed")
 
     same(work(server, "r", 0), [])
     [problem] = until(missed, SECONDS, "health names them")
@@ -98,6 +104,34 @@ def _(context):
 
     same(work(server, "r", 3), ["r1", "r2", "r3"])
     until(lambda: not missed(), SECONDS, "the note ends")
+
+
+@case("late filters: after the retention, health says how many a returning worker has lost", gate=True)
+def _(context):
+    clock = Clock(context)
+    limits = ("--broker.log.segment_bytes=1MiB", "--broker.retention.check_interval=100ms")
+    server = context.server(HTTP, *limits, environment=clock.environment)
+    for topic in ("t", "noise"):
+        server.ctl("topic", "create", topic, "--queues", 1)
+
+    def skip(*bodies):
+        store_tagged(server, *bodies, "p")
+        work(server, "p", 1)
+        until(lambda: work(server, "p", 0) == [] and lag(server) == 0, SECONDS, "the others are skipped")
+
+    skip("r1", "x1", "r2", "r3", "x2")
+    Client(server).store("noise", [LARGE] * 8)
+    clock.set_ahead(100 * HOUR)
+    until(lambda: first_offset(server, "t") == 6, SECONDS, "the retention removes them")
+    skip("r4")
+    server.stop()
+    server.start()
+    same(problems(server, "filter_missed_removed"), [])
+
+    same(work(server, "r", 1), ["r4"])
+
+    [problem] = until(lambda: problems(server, "filter_missed_removed"), SECONDS, "health names them")
+    same(problem["arguments"], {"group": "g", "topic": "t", "messages": "3"})
 
 
 @case("late filters: after a restart, Go's push consumer gets nothing that its SQL filter refuses", gate=True)

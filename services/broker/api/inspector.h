@@ -92,6 +92,7 @@ class Inspector {
     // stored.
     int64_t missed = 0;
     absl::Time missed_since = absl::InfiniteFuture();
+    int64_t missed_and_removed = 0;  // at most so many others, which the retention has removed
   };
   struct GroupRow {
     std::string name;

@@ -68,7 +68,7 @@ Delivery::Taken Delivery::Decline(SubscribedQueue& queue, int64_t offset, const 
     context_.trace.Add(TraceKind::kFiltered, queue.queue.id, offset, 0, subscription.group_name(),
                        subscription.client_id());
     if (SharesMessages(subscription))
-      queue.skipped.Note(offset, subscription.takers, /*reader=*/nullptr, context_.env.clock.Now());
+      queue.NoteSkipped(offset, message.tag_hash, /*reader=*/nullptr, context_.env.clock.Now());
     Skip(queue, offset, index::Outcome::kFiltered);
     return Taken::kDone;
   }

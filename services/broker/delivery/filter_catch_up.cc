@@ -108,7 +108,10 @@ FilterCatchUp::Step FilterCatchUp::ReviewSome(SubscribedQueue& queue) {
   queue.skipped.ForgetBelow(OldestOffsetOf(queue.queue));
   if (queue.skipped.Prolong(takers, now)) changes_.ChangedInBackground(queue);
   std::optional<SkippedMessages::Review> review = queue.skipped.NextReview(takers, now);
-  if (!review) return Step::kQueueIsDone;
+  if (!review) {
+    if (queue.skipped.ReviewRemoved(takers, now)) changes_.ChangedInBackground(queue);
+    return Step::kQueueIsDone;
+  }
 
   Batch batch{.queue = queue.number, .review = *std::move(review), .missed = {}, .unread = {}};
   if (!batch.review.wanted.empty()) {
@@ -181,6 +184,7 @@ void FilterCatchUp::Apply(SubscribedQueue& queue, const Batch& batch) {
     if (entry.offset >= end) break;
     common::CountVisits(1);
     if (entry.offset < OldestOffsetOf(queue.queue)) continue;
+    if (queue.progress.Done(entry.offset)) queue.skipped.NoteFound(entry.tag_hash);
     if (batch.review.is_recent && !HasMovedOn(queue, entry)) {
       went_back = true;
       if (!Reopen(queue, entry))

@@ -19,8 +19,8 @@
 namespace fulmar::broker {
 
 // A filter that comes gets the messages that it takes and that its group has skipped within the last day. Older ones
-// are counted for the health report. The rule does not ask why the filter was not there: its member may have been down,
-// may start for the first time, or may have been known only to another shard.
+// are counted for the health report, also if the retention has removed them. The rule does not ask why the filter was
+// not there: its member may have been down, may start for the first time, or may have been known only to another shard.
 //
 // It reads the spans of SkippedMessages in slices, and opens those messages again. What the other filters have finished
 // stays done, except for the later messages of the same message group. Where the order of a whole queue counts, the

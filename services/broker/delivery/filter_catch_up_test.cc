@@ -388,7 +388,7 @@ TEST(SkippedMessagesTest, NoSkipIsForgottenAndTheSpansStayFew) {
   for (int64_t step = 0; step < 2000; ++step) {
     const int64_t offset = static_cast<int64_t>(random.Next() % 2 == 0 ? 10 * step : random.Next() % 20'000);
     const bool is_there = random.Next() % 3 == 0;
-    skipped.Note(offset, takers, is_there ? &late : nullptr, now += absl::Minutes(2));
+    skipped.Note({.offset = offset}, takers, is_there ? &late : nullptr, now += absl::Minutes(2));
     if (!is_there) unreviewed.insert(offset);
     if (step % 100 == 0) skipped = SkippedMessages::Decode(skipped.Encode());
   }
@@ -410,18 +410,57 @@ TEST(SkippedMessagesTest, TheGroupMayGoBackToASkipForADay) {
   const absl::Time start = absl::FromUnixSeconds(1'800'000'000);
   EXPECT_EQ(skipped.MayGoBackTo(start), INT64_MAX);
 
-  for (int hour = 0; hour < 10; ++hour) skipped.Note(100 + hour, takers, nullptr, start + absl::Hours(hour));
+  for (int hour = 0; hour < 10; ++hour)
+    skipped.Note({.offset = 100 + hour}, takers, nullptr, start + absl::Hours(hour));
 
   EXPECT_EQ(skipped.MayGoBackTo(start + absl::Hours(24)), 100);
   EXPECT_THAT(skipped.MayGoBackTo(start + absl::Hours(30)), testing::AllOf(testing::Ge(105), testing::Le(106)));
   EXPECT_EQ(skipped.MayGoBackTo(start + absl::Hours(34)), INT64_MAX);
 }
 
+TEST(SkippedMessagesTest, ANewFilterLearnsOnceHowManyOfItsMessagesWereRemoved) {
+  const absl::Time now = absl::FromUnixSeconds(1'800'000'000);
+  Takers takers;
+  takers.Add(MembersWorld::By("", "paid").filter, 0);
+  SkippedMessages skipped;
+  for (int64_t offset = 0; offset < 30; ++offset)
+    skipped.Note({.offset = offset, .tag_hash = TagHash(offset % 3 == 0 ? "refund" : "other")}, takers, nullptr, now);
+  skipped.ForgetBelow(30);
+  skipped = SkippedMessages::Decode(skipped.Encode());
+  const auto removed_for = [&](FilterKind kind, const std::string& expression, absl::Duration later) {
+    takers.Add(*Filter::Parse(kind, expression), 0);
+    skipped.ReviewRemoved(takers, now + later);
+    return skipped.removed(now + later);
+  };
+
+  EXPECT_FALSE(skipped.ReviewRemoved(takers, now));
+  EXPECT_EQ(removed_for(FilterKind::kTag, "new", absl::Hours(0)), 0);
+  EXPECT_EQ(removed_for(FilterKind::kTag, "refund", absl::Hours(48)), 10);
+  EXPECT_EQ(removed_for(FilterKind::kTag, "refund || paid", absl::Hours(96)), 0);
+  EXPECT_EQ(removed_for(FilterKind::kSql, "region = 'eu'", absl::Hours(144)), 20);
+}
+
+TEST(SkippedMessagesTest, ManyTagsShareOneCountThatIsNeverTooLow) {
+  Takers takers;
+  SkippedMessages skipped;
+  for (int64_t offset = 0; offset < 1000; ++offset)
+    skipped.Note({.offset = offset, .tag_hash = TagHash(absl::StrCat("t", offset))}, takers, nullptr, {});
+  skipped.ForgetBelow(1000);
+  takers.Add(MembersWorld::By("", "t999").filter, 0);
+
+  skipped.ReviewRemoved(takers, {});
+
+  EXPECT_GE(skipped.removed({}), 1);
+  EXPECT_LT(skipped.Encode().size(), 200u);
+}
+
 TEST(SkippedMessagesTest, BytesThatAreCutOffGiveNoSpans) {
   Takers takers;
   takers.Add(MembersWorld::By("", "a").filter, 0);
   SkippedMessages skipped;
-  skipped.Note(7, takers, nullptr, absl::UnixEpoch());
+  for (const int64_t offset : {5, 7})
+    skipped.Note({.offset = offset, .tag_hash = 3, .was_overdue = true}, takers, nullptr, absl::UnixEpoch());
+  skipped.ForgetBelow(6);
   skipped.AddMissed(7, absl::UnixEpoch(), absl::UnixEpoch());
   const std::string bytes = skipped.Encode();
 

@@ -10,8 +10,10 @@
 // count varint, per filter: kind u8 (0 a free place, 1 tags, 2 SQL), and unless it is free: expression string
 //   | count varint, per span: begin - previous end varint, end - begin varint, filters varint (a bit for each place),
 //                             time in seconds - previous time signed varint
-//   | missed messages varint, and unless it is 0: first offset varint, its store time i64 µs, time of the finding i64
-//   µs
+//   | overdue below varint | the counts by tag (tag_counts.h)
+//   | 1 if spans were removed, or else 0; after a 1: their filters varint, removed messages varint, their finding time
+//   | missed messages varint, and unless it is 0: first offset varint, its store time, their finding time
+// The last three times are i64 µs.
 namespace fulmar::broker {
 namespace {
 
@@ -46,7 +48,7 @@ SkippedMessages::Bits SkippedMessages::BitOf(const Filter& filter) {
 SkippedMessages::Bits SkippedMessages::BitsOf(Takers& takers) {
   if (present_version_ == takers.version()) return present_;
   present_version_ = takers.version();
-  Bits in_spans = 0, gone = 0;
+  Bits in_spans = filters_of_removed_.value_or(0), gone = 0;
   for (const Span& span : spans_) in_spans |= span.filters;
   for (size_t place = 0; place < filters_.size(); ++place) {
     const auto has_it = [&](const Takers::Taker& taker) {
@@ -58,6 +60,7 @@ SkippedMessages::Bits SkippedMessages::BitsOf(Takers& takers) {
   const bool are_too_many = std::cmp_greater(std::popcount(gone & in_spans), kMostSpanFilters - Takers::kMaxTakers);
   const Bits freed = are_too_many ? gone : gone & ~in_spans;
   for (Span& span : spans_) span.filters &= ~freed;
+  if (filters_of_removed_) *filters_of_removed_ &= ~freed;
   for (size_t place = 0; place < filters_.size(); ++place) {
     if ((freed & BitAt(place)) != 0) filters_[place].reset();
   }
@@ -70,7 +73,10 @@ SkippedMessages::Bits SkippedMessages::BitsOf(Takers& takers) {
 
 // ---- spans
 
-void SkippedMessages::Note(int64_t offset, Takers& takers, const Filter* reader, absl::Time now) {
+void SkippedMessages::Note(const Skip& skip, Takers& takers, const Filter* reader, absl::Time now) {
+  const int64_t offset = skip.offset;
+  unclaimed_.Add(skip.tag_hash);
+  if (skip.was_overdue) overdue_below_ = std::max(overdue_below_, offset + 1);
   Bits filters = BitsOf(takers);
   if (reader != nullptr) filters |= BitOf(*reader);
   const int64_t now_s = absl::ToUnixSeconds(now);
@@ -131,12 +137,18 @@ void SkippedMessages::Join(size_t most, int64_t now_s) {
 }
 
 void SkippedMessages::CutAt(int64_t offset) {
+  if (offset == 0) *this = {};
+  overdue_below_ = std::min(overdue_below_, offset);
   std::erase_if(spans_, [offset](const Span& span) { return span.begin >= offset; });
   if (!spans_.empty()) spans_.back().end = std::min(spans_.back().end, offset);
   if (offset <= missed_.first_offset) missed_ = {};
 }
 
 void SkippedMessages::ForgetBelow(int64_t offset) {
+  for (const Span& span : spans_) {
+    if (span.begin >= offset) break;
+    filters_of_removed_ = filters_of_removed_.value_or(span.filters) & span.filters;
+  }
   spans_.erase(spans_.begin(), spans_.begin() + static_cast<std::ptrdiff_t>(FirstAfter(offset)));
   if (!spans_.empty()) spans_.front().begin = std::max(spans_.front().begin, offset);
 }
@@ -166,19 +178,23 @@ std::optional<SkippedMessages::Review> SkippedMessages::NextReview(Takers& taker
                 .wanted = {},
                 .known_bits = span->filters,
                 .takers_version = takers.version()};
+  AddFilters(span->filters, present, review);
+  return review;
+}
+
+void SkippedMessages::AddFilters(Bits known, Bits present, Review& review) const {
   for (size_t place = 0; place < filters_.size(); ++place) {
     const std::optional<Filter>& filter = filters_[place];
-    if (filter && (span->filters & BitAt(place)) != 0) review.known.push_back(*filter);
+    if (filter && (known & BitAt(place)) != 0) review.known.push_back(*filter);
   }
   for (size_t place = 0; place < filters_.size(); ++place) {
-    if ((present & ~span->filters & BitAt(place)) == 0) continue;
+    if ((present & ~known & BitAt(place)) == 0) continue;
     std::optional<Filter> rest = filters_[place];
-    for (const Filter& known : review.known) {
-      if (rest) rest = rest->Beyond(known);
+    for (const Filter& other : review.known) {
+      if (rest) rest = rest->Beyond(other);
     }
     if (rest) review.wanted.push_back(*std::move(rest));
   }
-  return review;
 }
 
 int64_t SkippedMessages::ValidEndOf(const Review& review, const Takers& takers) const {
@@ -225,11 +241,25 @@ std::optional<SkippedMessages::Missed> SkippedMessages::missed(absl::Time now) c
   return missed_;
 }
 
+bool SkippedMessages::ReviewRemoved(Takers& takers, absl::Time now) {
+  const Bits present = BitsOf(takers);
+  if (!filters_of_removed_ || (present & ~*filters_of_removed_) == 0) return false;
+  Review review;
+  AddFilters(*filters_of_removed_, present, review);
+  *filters_of_removed_ |= present;
+  if (const uint64_t messages = unclaimed_.TakeOut(review.wanted); messages > 0) {
+    removed_ =
+        std::min(removed(now) + static_cast<int64_t>(std::min<uint64_t>(messages, kLargestInSpan)), kLargestInSpan);
+    removed_found_ = now;
+  }
+  return true;
+}
+
 // ---- keeping
 
 std::string SkippedMessages::Encode() const {
   std::string bytes;
-  if (spans_.empty() && missed_.messages == 0) return bytes;
+  if (empty() && missed_.messages == 0) return bytes;
   index::ByteWriter writer(bytes);
   writer.Varint(filters_.size());
   for (const std::optional<Filter>& filter : filters_) {
@@ -243,6 +273,13 @@ std::string SkippedMessages::Encode() const {
     writer.Varints(span.begin - before.end, span.end - span.begin, span.filters);
     writer.SignedVarint(span.skipped_s - before.skipped_s);
     before = span;
+  }
+  writer.Varints(overdue_below_);
+  unclaimed_.Write(writer);
+  writer.U8(filters_of_removed_ ? 1 : 0);
+  if (filters_of_removed_) {
+    writer.Varints(*filters_of_removed_, removed_);
+    writer.Time(removed_found_);
   }
   writer.Varints(missed_.messages);
   if (missed_.messages == 0) return bytes;
@@ -283,6 +320,13 @@ SkippedMessages SkippedMessages::Decode(std::string_view bytes) {
     span.filters = reader.Varint() & usable;
     span.skipped_s = checked(span.skipped_s + checked(reader.SignedVarint(), -kLargestInSpan), -kLargestInSpan);
     skipped.spans_.push_back(span);
+  }
+  skipped.overdue_below_ = next_number();
+  skipped.unclaimed_ = TagCounts::Read(reader);
+  if (reader.U8() != 0) {
+    skipped.filters_of_removed_ = reader.Varint() & usable;
+    skipped.removed_ = next_number();
+    skipped.removed_found_ = reader.Time();
   }
   skipped.missed_.messages = next_number();
   if (skipped.missed_.messages > 0) {

@@ -10,6 +10,7 @@
 
 #include "absl/time/time.h"
 #include "services/broker/filter/filter.h"
+#include "services/broker/groups/tag_counts.h"
 #include "services/broker/groups/takers.h"
 
 namespace fulmar::broker {
@@ -24,12 +25,20 @@ namespace fulmar::broker {
 //   offsets   100 ........ 900     950 ........ 2000
 //   filters   paid, refund         paid                  when "refund" returns, only the second span needs a review
 //
+// The retention removes old spans. So that a filter that comes even later does not lose their messages in silence, the
+// skipped messages are also counted by tag. What the reviews do not find of that count has been removed.
+//
 // Pure data, which is stored with the queue's progress. Times are those of the wall clock.
 class SkippedMessages {
  public:
   // A filter that comes gets what was skipped within this time. Older messages are only counted.
   static constexpr absl::Duration kComesBackWithin = absl::Hours(24);
 
+  struct Skip {
+    int64_t offset = 0;
+    uint32_t tag_hash = 0;
+    bool was_overdue = false;  // It had stayed beyond the server's limits, because somebody waited for it.
+  };
   // A span that lacks some of the subscription's present filters.
   struct Review {
     int64_t begin = 0, end = 0;
@@ -46,16 +55,18 @@ class SkippedMessages {
   };
 
   // The group skips this message. `reader` is the filter of a reader that is not among the takers, or null.
-  void Note(int64_t offset, Takers& takers, const Filter* reader, absl::Time now);
+  void Note(const Skip& skip, Takers& takers, const Filter* reader, absl::Time now);
   // The messages from `offset` on are offered again.
   void CutAt(int64_t offset);
   // The queue has no messages below `offset` any more.
   void ForgetBelow(int64_t offset);
 
-  bool empty() const { return spans_.empty(); }
+  bool empty() const { return spans_.empty() && !filters_of_removed_; }
   // The lowest offset to which the group may still go back for a filter, or INT64_MAX. It looks at a few dozen spans at
   // most.
   int64_t MayGoBackTo(absl::Time now) const;
+  // The end of the messages that were overdue when they were skipped.
+  int64_t overdue_below() const { return overdue_below_; }
 
   // Returns the lowest recent span that needs a review, or else the lowest old one.
   std::optional<Review> NextReview(Takers& takers, absl::Time now);
@@ -66,9 +77,17 @@ class SkippedMessages {
   // Keeps recent spans from getting old while they wait for their review. Returns whether that has changed any.
   bool Prolong(Takers& takers, absl::Time now);
 
+  // A review has found a message with this tag for one of the present filters.
+  void NoteFound(uint32_t tag_hash) { unclaimed_.Remove(tag_hash); }
   void AddMissed(int64_t offset, absl::Time stored, absl::Time now);
   // Returns what was found within the last day, unless a reset has brought it back.
   std::optional<Missed> missed(absl::Time now) const;
+
+  // Counts the removed messages that new filters would have taken. No span may need a review any more.
+  // Returns whether there were such filters.
+  bool ReviewRemoved(Takers& takers, absl::Time now);
+  // Returns what that has found within the last day. The number can be too high, as for an SQL filter.
+  int64_t removed(absl::Time now) const { return now - removed_found_ > kComesBackWithin ? 0 : removed_; }
 
   // The result is empty if there is nothing to keep.
   std::string Encode() const;
@@ -86,6 +105,8 @@ class SkippedMessages {
   // Returns 0 if there is no room for another filter.
   Bits BitOf(const Filter& filter);
   Bits BitsOf(Takers& takers);
+  // Fills in the filters of a review.
+  void AddFilters(Bits known, Bits present, Review& review) const;
   // Returns the index of the first span that ends after `offset`.
   size_t FirstAfter(int64_t offset) const;
   // Makes `part` a span of its own. It lies within one span or outside of all.
@@ -96,6 +117,11 @@ class SkippedMessages {
   std::vector<Span> spans_;                     // ascending and disjoint
   std::vector<std::optional<Filter>> filters_;  // with free places
   Missed missed_;
+  TagCounts unclaimed_;                     // the skipped messages that no review has found
+  std::optional<Bits> filters_of_removed_;  // Once spans were removed, these have missed nothing in any of them.
+  int64_t removed_ = 0;
+  absl::Time removed_found_;
+  int64_t overdue_below_ = 0;
   Bits present_ = 0;  // the subscription's filters, as of `present_version_`
   std::optional<uint64_t> present_version_;
 };

@@ -17,15 +17,11 @@ int64_t FirstSkippedToKeep(const SkippedMessages& skipped, absl::Time now) {
   return std::min(skipped.MayGoBackTo(now), missed ? missed->first_offset : INT64_MAX);
 }
 
-// Nobody waits for skipped messages yet, so a day of them must not fill the disk. Those of an old backlog have had
+// Nobody waits for skipped messages yet, so a day of them must not fill the disk. Those that were overdue have had
 // their space all along, and stay until it is full.
-bool HasRoomForSkipped(const ShardContext& context, const Queue& queue, int64_t first) {
+bool HasRoomForSkipped(const ShardContext& context, const SkippedMessages& skipped, int64_t first) {
   const log::LogStats log = context.log->Stats();
-  if (!IsTight(log) || !log.space.ok()) return log.space.ok();
-  common::CountVisits(common::kVisitsPerLookUp);
-  const auto oldest = context.state.index().Read(queue.id, std::max(first, queue.counters.min), queue.counters.next, 1);
-  const absl::Time of_backlog = context.env.clock.Now() - 2 * SkippedMessages::kComesBackWithin;
-  return !oldest.ok() || (!oldest->empty() && oldest->front().store_time_ms < absl::ToUnixMillis(of_backlog));
+  return log.space.ok() && (!IsTight(log) || first < skipped.overdue_below());
 }
 
 }  // namespace
@@ -86,7 +82,7 @@ void AwaitedMessages::Add(const ShardContext& context, const Subscription& reade
     cursors_[i] = std::min(cursors_[i], FirstAwaitedBy(reader, from_ + i));
     const SubscribedQueue* const own = reader.queues().Find(static_cast<int64_t>(from_ + i));
     const int64_t skipped = own == nullptr ? INT64_MAX : FirstSkippedToKeep(own->skipped, now);
-    if (skipped < cursors_[i] && HasRoomForSkipped(context, own->queue, skipped)) cursors_[i] = skipped;
+    if (skipped < cursors_[i] && HasRoomForSkipped(context, own->skipped, skipped)) cursors_[i] = skipped;
   }
 }
 

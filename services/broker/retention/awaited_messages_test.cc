@@ -218,6 +218,20 @@ TEST_F(SkippedBacklogTest, ItStaysOnADiskThatIsTight) {
   EXPECT_EQ(Work("refund"), 1);
 }
 
+TEST_F(SkippedBacklogTest, AYoungOneThatIsBeyondTheSizeStaysOnADiskThatIsTight) {
+  files.SetCapacity(96 * kSegment);
+  options.retention_time = absl::Hours(72);
+  options.retention_bytes = 4 * kSegment;
+  StartWithOldBacklog();
+  (void)Drain("noise", "filler");
+  while (!IsShort(Status().log) && Send("noise", {std::string(kSegment / 4, 'x')}).ok())
+    scheduler.RunFor(absl::Seconds(2));
+
+  EXPECT_EQ(Work("paid"), 1);
+  ASSERT_TRUE(IsTight(Status().log));
+  EXPECT_EQ(Work("refund"), 1);
+}
+
 TEST_F(SkippedBacklogTest, WhatAFilterHasMissedStaysWhileHealthOffersToBringIt) {
   options.retention_time = absl::Hours(40);
   StartWithOldBacklog();

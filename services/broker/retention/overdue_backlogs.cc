@@ -18,17 +18,10 @@ namespace {
 constexpr size_t kMostOverdueBacklogs = 100;
 constexpr size_t kOverdueSizesAtOnce = 4096;  // This takes about a millisecond.
 
-std::string CommandToRelease(std::string_view group, std::string_view topic) {
-  if (topic == index::DeadLetterTopicOf(group)) return absl::StrCat("fulmarctl dlq dismiss ", group);
-  if (topic.starts_with(index::kRetryPrefix))
-    return absl::StrCat("fulmarctl group reset-offset ", group, " --topic ", topic, " --to latest");
-  return absl::StrCat("fulmarctl subscription delete ", group, " ", topic);
-}
-
 std::string SentenceAbout(const OverdueBacklog& backlog) {
   return absl::StrCat("Group '", backlog.group, "' keeps ", common::BytesText(backlog.bytes), " of topic '",
-                      backlog.topic, "' beyond the retention. Let it catch up, or run `",
-                      CommandToRelease(backlog.group, backlog.topic), "`.");
+                      backlog.topic, "' beyond the retention. Let it catch up, or run `", CommandToRelease(backlog),
+                      "`.");
 }
 
 }  // namespace
@@ -79,7 +72,7 @@ void OverdueBacklogs::LookAtQueues(uint32_t topic_id, AwaitedMessages awaited) {
 }
 
 absl::Status OverdueBacklogs::LookAtQueue(const Topic& topic, size_t number, const AwaitedMessages& awaited) {
-  const Queue& queue = *topic.queues[number];
+  Queue& queue = *topic.queues[number];
   const index::QueueIndex& index = context_.state.index();
   common::CountVisits(1);
   FULMAR_ASSIGN_OR_RETURN(const int64_t first, awaited.FirstIn(context_, topic, number));
@@ -103,7 +96,8 @@ absl::Status OverdueBacklogs::LookAtQueue(const Topic& topic, size_t number, con
   common::CountVisits(8 * common::kVisitsPerLookUp);
   FULMAR_ASSIGN_OR_RETURN(const int64_t by_time, index.FindByTime(queue.id, rest, too_old));
   FULMAR_ASSIGN_OR_RETURN(const int64_t by_size, index.FindByPosition(queue.id, rest, too_much_));
-  spans_.push_back({.queue = number, .from = first, .to = std::max(by_time, by_size)});
+  queue.overdue_below = std::max(by_time, by_size);
+  spans_.push_back({.queue = number, .from = first, .to = queue.overdue_below});
   // The sizes of a queue are kept for as long as it has overdue messages.
   if (auto known = last_.sizes.extract(queue.id)) now_.sizes.insert(std::move(known));
   return absl::OkStatus();

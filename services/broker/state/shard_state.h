@@ -73,6 +73,7 @@ struct Queue {
   uint64_t rewinds = 0;     // grows when a reader is put back, or is new and has messages: who has looked at the readers has missed that
   int64_t doomed_below = 0;  // the leader has decided to remove the messages below it, and a reset stops there
   int64_t unawaited_below = 0;  // leader only: nobody waits for the messages below it (retention/awaited_messages.h)
+  int64_t overdue_below = 0;    // leader only: the messages below it stay beyond the server's limits (retention/overdue_backlogs.h)
 
   void NoteRewind(int64_t offset) {
     ++rewinds;

@@ -319,6 +319,7 @@ export const en = {
     dead_letters: "Dead letters wait",
     members_differ: "Members differ",
     filter_missed: "A filter came too late",
+    filter_missed_removed: "A filter came after the retention",
     has_expired: "Messages have expired",
     untracked: "Progress unknown",
     measuring: "No cause known yet",

@@ -172,6 +172,10 @@ export const findings: Record<string, [string, string]> = {
     "{topic} 中有 {messages} 条消息符合 {group} 的一个过滤条件，但在该条件出现的很久之前就已被跳过。",
     "如果该消费组需要这些消息，请执行 `fulmarctl group reset-offset {group} --topic {topic} --time {time}`。此后已完成的消息也会重新投递。",
   ],
+  filter_missed_removed: [
+    "{topic} 中最多有 {messages} 条消息符合 {group} 的一个过滤条件，但它们已被跳过，并在该条件出现之前因超出保留期限而被删除。",
+    "如果该消费组需要这些消息，必须由生产者重新发送。对于可能离线数天的消费者，请声明其过滤条件：`fulmarctl subscription update --help`。",
+  ],
   overdue_transactions: [
     "{shard} 上有事务因没有可回查的生产者而一直未结束。最早的是 {topic} 的消息 {message}，由 {client} 在 {duration}前发送。",
     "如果该生产者已退出，请重新启动它。也可以提交、回滚这些事务。",
@@ -203,7 +207,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   dead_letters_overdue: [
     "{group} 仍有死信等待处理，因此这些死信（{size}）在超出保留期限后仍被保留。",
-    "可执行 `fulmarctl dlq retry {group}` 重新投递。如果不再需要，可执行 `fulmarctl dlq dismiss {group}` 将其释放。",
+    "可执行 `fulmarctl dlq retry {group}` 重新投递，广播消费组则使用 `dlq redrive`。如果不再需要，可执行 `fulmarctl dlq dismiss {group}` 将其释放。",
   ],
   parked_transactions: ["有 {transactions} 个事务未得到生产者的答复，需要人工处理。", "请提交或回滚这些事务。"],
   dead_letters: ["有 {letters} 条死信等待处理。", "请排除故障后重新投递，或将其忽略。"],

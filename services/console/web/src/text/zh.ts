@@ -250,6 +250,7 @@ export const zh: typeof en = {
     merge_unfinished: "合并尚未结束",
     left_behind: "消息未确认",
     filter_missed: "过滤条件出现得太晚",
+    filter_missed_removed: "过滤条件出现时消息已被删除",
     queue_stuck: "队列没有进展",
     stuck_after_skip: "跳过后仍无进展",
     member_fails: "成员持续失败",
