@@ -1,6 +1,6 @@
 find_package(CLI11 REQUIRED)
 
-fulmar_library(fulmarctl_output COLD SRCS output.cc DEPS fulmar_protos)
+fulmar_library(fulmarctl_output COLD SRCS output.cc DEPS fulmar_common fulmar_protos)
 
 fulmar_executable(fulmarctl COLD
   SRCS acl_commands.cc apply_command.cc archive_command.cc backlogs.cc balance_output.cc channel_commands.cc check_command.cc client_commands.cc cluster_commands.cc cluster_report.cc completion_command.cc dead_letter_commands.cc delete_commands.cc delivery_commands.cc delivery_output.cc doctor_command.cc finalize_command.cc group_commands.cc
