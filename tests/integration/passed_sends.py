@@ -50,6 +50,8 @@ def _(context):
         ("batch", "batch", "batch end"): lambda: caller.send("t", "batch", "batch", "batch end", messageId="b"),
         ("same",): lambda: caller.send("t", "same", messageId="one-id"),
         ("delayed",): lambda: caller.send("t", "delayed", delay="1s"),
+        ("line 1", "line 2"): lambda: registry.ctl("send", "t", "--lines", stdin="line 1\nline 2\n"),
+        ("ordered line",): lambda: registry.ctl("send", "t", "--lines", "--message-group=m", stdin="ordered line\n"),
         ("half",): commit,
         ("classic",): lambda: send_classically(registry, "classic"),
         ("classic delayed",): lambda: send_classically(registry, "classic delayed", DELAY=1),

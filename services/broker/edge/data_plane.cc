@@ -174,7 +174,7 @@ void DataPlane::Send(const v2edge::CallInfo& call, common::SharedBytes request, 
   send_request_.Clear();
   Passing passing;
   const bool is_parsed = wire::ParseMessagesOf(request.view(), send_request_, [&passing](::fulmar::wire::Reader other) {
-    if (other.field() == kPassingOfOfficialSend && other.Is(::fulmar::wire::WireType::kBytes)) passing = DecodePassing(other.bytes());
+    if (other.field() == kPassingOfOfficialSend && other.Is(::fulmar::wire::WireType::kBytes)) DecodePassing(other.bytes(), passing);
   });
   if (passing.born) GiveTimeOfBirth(*passing.born, send_request_);
   reply = MeasuredSend(call, send_request_.messages.empty() ? wire::ResourceView() : send_request_.messages.front().topic, std::move(reply));

@@ -13,8 +13,8 @@
 
 namespace fulmar::broker {
 
-// What a gateway adds to a SendMessageRequest, so that a leader knows the send again when the gateway repeats it. It is
-// a message in this field, which earlier programs skip:
+// What a gateway or our C++ client adds to a SendMessageRequest, so that a leader knows the send again when it is
+// repeated. It is a message in this field, which earlier programs skip:
 //
 //   1  int64  Passing::born, in nanoseconds since 1970
 //   2  int64  Passing::first_passed_ago, in milliseconds
@@ -39,16 +39,15 @@ inline std::string EncodePassing(const Passing& passing) {
   return field;
 }
 
-// Takes the content of the field, and passes over what it cannot read.
-inline Passing DecodePassing(std::string_view bytes) {
-  Passing passing;
+// Adds the content of one such field, and passes over what it cannot read. A client and its gateway may both add one.
+inline void DecodePassing(std::string_view bytes, Passing& passing) {
   for (::fulmar::wire::Reader in(bytes); in.Next();) {
     if (!in.Is(::fulmar::wire::WireType::kVarint)) continue;
     const int64_t number = std::max<int64_t>(static_cast<int64_t>(in.varint()), 0);
     if (in.field() == 1) passing.born = absl::FromUnixNanos(number);
-    if (in.field() == 2) passing.first_passed_ago = absl::Milliseconds(number);
+    if (in.field() == 2)
+      passing.first_passed_ago = std::max(passing.first_passed_ago, std::optional(absl::Milliseconds(number)));
   }
-  return passing;
 }
 
 }  // namespace fulmar::broker

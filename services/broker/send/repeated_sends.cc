@@ -115,6 +115,15 @@ SendOutcome LostAnswerTo(const ShardContext& context, const Topic& topic, const 
   return outcome;
 }
 
+// The batch of a stream is answered with runs of messages.
+std::vector<SendOutcome> OnePerMessage(std::vector<SendOutcome> runs) {
+  std::vector<SendOutcome> outcomes;
+  for (SendOutcome& run : runs) {
+    for (int32_t left = std::exchange(run.count, 1); left > 0; --left, ++run.offset) outcomes.push_back(run);
+  }
+  return outcomes;
+}
+
 }  // namespace
 
 void RepeatedSends::Enter(const Topic& topic, SendCommand&& command, Answer done) {
@@ -124,7 +133,7 @@ void RepeatedSends::Enter(const Topic& topic, SendCommand&& command, Answer done
     context_.observer().OnSendRefused(command.messages.size());
     std::move(done)(
         errors::TooManyRequests(absl::StrCat(waiting_bytes_, " bytes wait while shard '", context_.options.name,
-                                             "' looks for the sends that a gateway has repeated; send again later")));
+                                             "' looks for sends that were repeated; send again later")));
     return;
   }
   waiting_bytes_ += bytes;
@@ -297,6 +306,7 @@ void RepeatedSends::Settle(Topic& topic, Waiting repeat, Round& round) {
   resume_(topic, std::move(repeat.command),
           [outcomes = std::move(outcomes), open = std::move(open),
            done = std::move(repeat.done)](absl::StatusOr<std::vector<SendOutcome>> rest) mutable {
+            if (rest.ok()) *rest = OnePerMessage(*std::move(rest));
             for (size_t i = 0; i < open.size(); ++i) {
               if (rest.ok()) {
                 outcomes[open[i]] = std::move((*rest)[i]);

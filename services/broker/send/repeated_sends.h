@@ -18,9 +18,9 @@
 
 namespace fulmar::broker {
 
-// A gateway that gets no answer passes the send on again, and marks it (SendCommand::first_passed_ago). This class
-// looks for the messages of such a send in the end of the log. Those that are there get the answer that was lost, and
-// only the others are stored. The later sends of the topic wait meanwhile, so that none overtakes the repeat.
+// A gateway or our C++ client that gets no answer repeats the send, and marks it (SendCommand::first_passed_ago). This
+// class looks for the messages of such a send in the end of the log. Those that are there get the answer that was lost,
+// and only the others are stored. The later sends of the topic wait meanwhile, so that none overtakes the repeat.
 //
 //   a round of waiting sends ─► the log applies all that it has ─► look-up by id ─► compare ─► answer, or `resume`
 //

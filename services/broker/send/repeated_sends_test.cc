@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <memory>
 #include <optional>
 #include <string>
 #include <tuple>
@@ -14,6 +15,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/stream_calls.h"
 #include "services/broker/send/placement.h"
 #include "services/broker/state/passed_call.h"
 #include "services/broker/testing/shard_world.h"
@@ -116,6 +118,32 @@ TEST_F(RepeatedSendsTest, TheNextLeaderGivesTheLostAnswerForEveryKindOfMessage) 
   EXPECT_EQ(world.counts.deduplicated, 5U);
   world.scheduler.RunFor(absl::Minutes(2));
   EXPECT_THAT(world.Drain("t", "g"), UnorderedElementsAre("a", "b", "delayed", "classic"));
+}
+
+TEST_F(RepeatedSendsTest, TheBatchesOfAStreamAreStoredOnceAndInOrderHoweverTheyAreCut) {
+  world.Start();
+  Send({.bodies = {"1", "2", "3"}});
+  Restart();
+  const auto chain = std::make_shared<SendChain>();
+  const std::vector<Sent> batches = {{.bodies = {"1", "2"}}, {.bodies = {"3", "4", "5"}}, {.bodies = {"6"}}};
+  std::vector<int64_t> offsets;
+
+  for (uint64_t number = 0; number < batches.size(); ++number) {
+    SendCommand command = Command(batches[number]);
+    command.chain = chain;
+    command.number_in_chain = number;
+    if (number < 2) command.first_passed_ago = absl::Seconds(5);
+    world.shard->Send(std::move(command), [&, number](const absl::StatusOr<std::vector<SendOutcome>>& result) {
+      chain->Answered(number, result.ok());
+      for (const SendOutcome& run : result.value_or(std::vector<SendOutcome>())) {
+        for (int32_t i = 0; i < run.count; ++i) offsets.push_back(run.offset + i);
+      }
+    });
+  }
+  world.scheduler.RunFor(absl::Seconds(5));
+
+  EXPECT_THAT(offsets, ElementsAre(0, 1, 2, 3, 4, 5));
+  EXPECT_THAT(world.Drain("t", "g"), ElementsAre("1", "2", "3", "4", "5", "6"));
 }
 
 TEST_F(RepeatedSendsTest, OtherSendsWithTheSameIdAreStored) {

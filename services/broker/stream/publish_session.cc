@@ -86,6 +86,7 @@ class PublishSession final : public StreamSession {
     if (!command.ok()) return ErrorOfBatch(head.sequence, command.status());
     if (const absl::Status read = ReadFence(head.fence, *command); !read.ok()) return ErrorOfBatch(head.sequence, read);
     if (head.timeout_ms > 0) command->remaining = absl::Milliseconds(head.timeout_ms);
+    if (head.first_sent_ms_ago > 0) command->first_passed_ago = absl::Milliseconds(head.first_sent_ms_ago);
     const uint64_t number = answered_ + pending_.size();
     const size_t bytes = request.size() + command->messages.size() * kAroundMessageBytes;
     pending_.push_back({.sequence = head.sequence, .bytes = bytes, .arrived = edge_.clock.Steady()});

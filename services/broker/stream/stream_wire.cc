@@ -49,6 +49,8 @@ void ReadFieldOfHead(const wire::Reader& in, PublishHead& head) {
   if (in.field() == Request::kFenceFieldNumber && in.Is(WireType::kBytes)) head.fence = in.bytes();
   if (in.field() == Request::kTimeoutMsFieldNumber && in.Is(WireType::kVarint))
     head.timeout_ms = static_cast<uint32_t>(in.varint());
+  if (in.field() == Request::kFirstSentMsAgoFieldNumber && in.Is(WireType::kVarint))
+    head.first_sent_ms_ago = static_cast<uint32_t>(in.varint());
 }
 
 absl::Status NoPublishRequest() { return errors::BadRequest("the bytes are no PublishRequest"); }

@@ -25,7 +25,7 @@ namespace fulmar::broker {
 struct PublishHead {
   std::string_view topic, shard, fence;
   uint64_t sequence = 0;
-  uint32_t timeout_ms = 0;
+  uint32_t timeout_ms = 0, first_sent_ms_ago = 0;
 };
 // `stream_topic` is the topic that earlier requests have named; the first request sets it.
 // Errors: BadRequest, PayloadTooLarge.

@@ -196,7 +196,8 @@ bool TopicSender::Launch(Lane& lane, Lane::Track track) {
     batch.messages.push_back(send.get());
     send->was_launched = true;
     send->launched = now;
-    ++send->open_attempts;
+    if (send->open_attempts++ > 0)
+      batch.first_sent_ago = std::max(batch.first_sent_ago, std::chrono::ceil<Duration>(now - send->opened));
     const Instant end = EndOfAttempt(*send, now);
     latest = std::max(latest, end);
     batch.can_move &= end < send->deadline;

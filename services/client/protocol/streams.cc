@@ -38,6 +38,7 @@ Request RequestFor(const SendBatch& batch) {
   head.set_topic(batch.to.topic);
   head.set_shard(batch.to.shard);
   head.set_timeout_ms(static_cast<uint32_t>(std::clamp(batch.useful_for, kLeastTimeout, kMostTimeout).count()));
+  head.set_first_sent_ms_ago(static_cast<uint32_t>(std::min<int64_t>(batch.first_sent_ago.count(), UINT32_MAX)));
   if (batch.fence) *head.mutable_fence() = ToProto(*batch.fence);
   return PublishRequestOf(head.SerializeAsString(), batch.messages);
 }

@@ -72,6 +72,7 @@ struct SendBatch {
   bool can_move = false;  // after the timeout, its messages have time left for another shard
   Duration useful_for{};  // a later refusal would not reach its senders
   std::optional<Fence> fence{};
+  Duration first_sent_ago{};  // of the oldest message that an earlier attempt may have stored; 0: there is none
 };
 
 struct Fetch {

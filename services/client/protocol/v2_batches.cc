@@ -29,6 +29,7 @@ Result<Receipts> ReceiptsOf(const pb::SendMessageResponse& response, int message
 void Batches::Send(const SendBatch& batch, Done<Receipts> done) {
   std::string request = SendRequestOf(NameFor(rpc_, batch.to.topic).SerializeAsString(), batch.messages);
   if (batch.fence) request += AsAddition(*batch.fence);
+  if (batch.first_sent_ago > Duration(0)) request += AsMarkOfRepeat(batch.first_sent_ago);
   CallV2<pb::SendMessageResponse>(
       rpc_, {batch.to.address, batch.timeout, batch.to.shard}, "SendMessage", std::move(request),
       [count = static_cast<int>(batch.messages.size()), address = batch.to.address, done = std::move(done)](

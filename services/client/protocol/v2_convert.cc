@@ -152,6 +152,17 @@ std::string AsAddition(Fence fence) {
   return bytes;
 }
 
+std::string AsMarkOfRepeat(Duration first_sent_ago) {
+  constexpr int kPassingField = 1001, kAgoField = 2;
+  google::protobuf::UnknownFieldSet passing, fields;
+  passing.AddVarint(kAgoField, static_cast<uint64_t>(first_sent_ago.count()));
+  std::string bytes;
+  (void)passing.SerializeToString(&bytes);
+  fields.AddLengthDelimited(kPassingField, bytes);
+  (void)fields.SerializeToString(&bytes);
+  return bytes;
+}
+
 void AddFlag(google::protobuf::Message& request) {
   request.GetReflection()->MutableUnknownFields(&request)->AddVarint(kAdditionField, 1);
 }

@@ -23,7 +23,9 @@ stream::v1::Fence ToProto(Fence fence);
 pb::SyncLiteSubscriptionRequest ToProto(const ChannelChange& change);
 // To be appended to a SendMessageRequest. Servers that do not know it skip it.
 std::string AsAddition(Fence fence);
-// The same field as a flag, whose meaning depends on the message.
+// The same for a request whose messages may be stored already (services/broker/edge/passing_wire.h).
+std::string AsMarkOfRepeat(Duration first_sent_ago);
+// The field of a fence as a flag, whose meaning depends on the message.
 void AddFlag(google::protobuf::Message& request);
 bool HasFlag(const google::protobuf::Message& answer);
 

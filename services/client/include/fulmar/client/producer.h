@@ -45,7 +45,7 @@ struct RetryOptions {
   // A shard that has failed is left out for so long. Then it gets one message at a time until it has stored one.
   Duration avoid_for = std::chrono::seconds(5);
   // After a refusal, a message goes to another shard at once. After a lost answer it may be stored, and only that
-  // shard's dedup window would know. So it stays with the shard for this time, or half of the time that it has left.
+  // shard would know. So it stays with the shard for this time, or half of the time that it has left.
   // Duration::max(): until its timeout.
   Duration failover_after = std::chrono::seconds(4);
 };
