@@ -45,6 +45,7 @@ std::string EncodeRemains(const SubscriptionRemains& remains) {
       out.BytesIfSet(1, position.shard);
       out.NumberIfSet(2, position.queue);
       out.NumberIfSet(3, position.offset);
+      out.BytesIfSet(4, position.skipped);
     });
   }
   out.NumberIfSet(6, static_cast<int64_t>(remains.first_generation));
@@ -56,6 +57,7 @@ bool DecodeKeptPosition(std::string_view bytes, SubscriptionRemains::Position& p
   while (in.Next()) {
     const bool is_number = in.Is(wire::WireType::kVarint);
     if (in.field() == 1 && in.Is(wire::WireType::kBytes)) position.shard = in.bytes();
+    if (in.field() == 4 && in.Is(wire::WireType::kBytes)) position.skipped = in.bytes();
     if (in.field() == 2 && is_number) position.queue = static_cast<int32_t>(in.varint());
     if (in.field() == 3 && is_number) position.offset = static_cast<int64_t>(in.varint());
   }

@@ -45,7 +45,8 @@ struct SubscriptionRemains {
   struct Position {
     std::string shard;
     int32_t queue = 0;
-    int64_t offset = 0;  // Everything below it was done.
+    int64_t offset = 0;        // Everything below it was done.
+    std::string skipped = {};  // as QueueProgress::skipped
     friend bool operator==(const Position&, const Position&) = default;
   };
   absl::Time deleted, kept_until;

@@ -114,14 +114,19 @@ std::optional<index::SubscriptionRemains> OffsetCore::RemainsOf(const Subscripti
     auto copies = state_.ReadProgress(RowsOfHolder(shard), group.name, topic.topic_id);
     if (!copies.ok()) continue;
     for (const index::QueueProgress& progress : index::MergeChanges(*std::move(copies))) {
-      if (progress.generation == generation && progress.instance.empty())
-        remains.positions.push_back({.shard = shard, .queue = progress.queue, .offset = index::LowestOpen(progress)});
+      if (progress.generation == generation && progress.instance.empty()) {
+        remains.positions.push_back({.shard = shard,
+                                     .queue = progress.queue,
+                                     .offset = index::LowestOpen(progress),
+                                     .skipped = progress.skipped});
+      }
     }
   }
   constexpr size_t kAroundPosition = 24;
   size_t bytes = index::Encode(subscription).size();  // The other half is for filters that come later.
   std::erase_if(remains.positions, [&bytes](const index::SubscriptionRemains::Position& position) {
-    return (bytes += position.shard.size() + kAroundPosition) > index::kMaxSubscriptionBytes / 2;
+    return (bytes += position.shard.size() + position.skipped.size() + kAroundPosition) >
+           index::kMaxSubscriptionBytes / 2;
   });
   return remains;
 }

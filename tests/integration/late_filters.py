@@ -13,6 +13,7 @@ from kept_messages import LARGE, first_offset
 from message_client import HTTP, Caller, handles, http_of, texts
 from shards import Shards
 from subscriptions import filters
+from undeleted_subscriptions import await_stored_progress
 from wrong_clocks import HOUR, Clock
 
 SECONDS = 20
@@ -104,6 +105,22 @@ def _(context):
 
     same(work(server, "r", 3), ["r1", "r2", "r3"])
     until(lambda: not missed(), SECONDS, "the note ends")
+
+
+@case("late filters: a subscription that comes back still knows what it has skipped", gate=True)
+def _(context):
+    server = context.server(HTTP)
+    server.ctl("topic", "create", "t", "--queues", 2)
+    store_tagged(server, "a1", "b1", "b2", "a2")
+    work(server, "a", 2)
+    until(lambda: work(server, "a", 0) == [] and lag(server) == 0, SECONDS, "the others are skipped")
+    await_stored_progress()
+
+    server.ctl("subscription", "delete", "g", "t", "--force")
+    server.ctl("subscription", "undelete", "g", "t")
+
+    same(work(server, "a", 0), [])
+    same(work(server, "b", 2), ["b1", "b2"])
 
 
 @case("late filters: after the retention, health says how many a returning worker has lost", gate=True)

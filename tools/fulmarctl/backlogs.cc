@@ -108,7 +108,7 @@ Backlogs Backlogs::OfGroup(Session& session, const std::string& group, const std
 }
 
 void Backlogs::WarnOfDeletion() const {
-  Warn("");
+  Warn(group_.name().empty() ? "" : ", which the retention may now remove");
   if (held_ > 0)
     std::cerr << "warning: topic " << topic_.name() << " had up to " << held_
               << " delayed messages or open transactions\n";

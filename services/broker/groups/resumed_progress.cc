@@ -18,6 +18,8 @@ void ResumeProgress(ShardContext& context, const index::SubscriptionDefinition& 
     if (counts != index::QueueCounts{.began = counts.began}) continue;
     // A log that was restored since the deletion has given these offsets to other messages.
     const int64_t first = std::min(position.offset, StartOf(context, stored.remains->deleted, queue->queue));
+    queue->skipped = SkippedMessages::Decode(position.skipped);
+    queue->skipped.CutAt(first);
     if (first < queue->queue.counters.min) {
       queue->progress.ResetTo(first);
     } else if (first > queue->progress.cursor()) {
