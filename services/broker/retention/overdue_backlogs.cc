@@ -1,6 +1,7 @@
 #include "services/broker/retention/overdue_backlogs.h"
 
 #include <algorithm>
+#include <bit>
 #include <functional>
 #include <memory>
 #include <string_view>
@@ -17,6 +18,18 @@ namespace {
 
 constexpr size_t kMostOverdueBacklogs = 100;
 constexpr size_t kOverdueSizesAtOnce = 4096;  // This takes about a millisecond.
+
+// Of the characters of a name, only `|` means something to a shell.
+std::string ForShell(const std::string& name) { return name.contains('|') ? absl::StrCat("'", name, "'") : name; }
+
+std::string CommandToRelease(const OverdueBacklog& backlog) {
+  const std::string group = ForShell(backlog.group);
+  const std::string topic = ForShell(backlog.topic);
+  if (backlog.topic == index::DeadLetterTopicOf(backlog.group)) return absl::StrCat("fulmarctl dlq dismiss ", group);
+  if (backlog.topic.starts_with(index::kRetryPrefix))
+    return absl::StrCat("fulmarctl group reset-offset ", group, " --topic ", topic, " --to latest");
+  return absl::StrCat("fulmarctl subscription delete ", group, " ", topic);
+}
 
 std::string SentenceAbout(const OverdueBacklog& backlog) {
   return absl::StrCat("Group '", backlog.group, "' keeps ", common::BytesText(backlog.bytes), " of topic '",
@@ -93,7 +106,8 @@ absl::Status OverdueBacklogs::LookAtQueue(const Topic& topic, size_t number, con
   if (oldest.front().store_time_ms >= absl::ToUnixMillis(too_old) && oldest.front().position >= too_much_)
     return absl::OkStatus();
   const index::QueueCounters rest{.next = queue.counters.next, .min = first};
-  common::CountVisits(8 * common::kVisitsPerLookUp);
+  // Each of the two searches halves the queue with every look-up, and those in old messages go to the disk.
+  common::CountVisits(2 * std::bit_width(static_cast<uint64_t>(rest.next - first)) * common::kVisitsPerLookUp);
   FULMAR_ASSIGN_OR_RETURN(const int64_t by_time, index.FindByTime(queue.id, rest, too_old));
   FULMAR_ASSIGN_OR_RETURN(const int64_t by_size, index.FindByPosition(queue.id, rest, too_much_));
   queue.overdue_below = std::max(by_time, by_size);
@@ -188,7 +202,7 @@ DiskClaims OverdueBacklogs::Claims() const {
   if (!last_.deleted.empty()) {
     absl::StrAppend(&claims.ways_to_room, claims.ways_to_room.empty() ? "" : " ", "The deleted topic '", last_.deleted,
                     "' keeps its messages until its time is over, or until you run `fulmarctl topic purge ",
-                    last_.deleted, "`.");
+                    ForShell(last_.deleted), "`.");
   }
   // A tenth of the disk is much. If it takes several topics to reach that, the larger half of them gives way.
   const uint64_t much = SpaceOfLog(log) / 10;
