@@ -71,8 +71,8 @@ constexpr Cause kFilterMissed{
     "repeats what it has finished since then."};
 constexpr Cause kFilterMissedRemoved{
     "filter_missed_removed", v1::Finding::NOTE,
-    "A filter of {group} takes messages of {topic} that were skipped, and that the retention had removed before it "
-    "came: up to {messages}.",
+    "A filter of {group} may take messages of {topic} that were skipped, and that the retention had removed before it "
+    "came: up to {messages}. An SQL filter may have missed none of them.",
     "If the group needs them, their producers must send them again. Declare the filters of consumers that can be away "
     "for days: `fulmarctl subscription update --help`."};
 constexpr Cause kGivingUp{

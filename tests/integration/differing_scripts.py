@@ -2,12 +2,14 @@
 
 import contextlib
 import json
+import shlex
 import subprocess
 
 from differing_members import store_tagged
 from harness import case, same, until
 from subscriptions import filters
 
+USAGE = 2
 SECONDS = 20
 WANTED = sorted(f"b{number}" for number in range(20))
 
@@ -17,7 +19,7 @@ def script(server, *options):
     """Yields a function that returns the sorted bodies that the script has printed, once that has begun to receive."""
     output = server.context.dir / f"script-{server.context.next_number()}"
     words = [server.context.bin / "fulmarctl", "--endpoint", server.endpoint, "--output", "json"]
-    words += ["receive", "t", "--group", "g", "--ack", "--follow", *options]
+    words += ["receive", "t", "--group", "g", "--follow", *([] if "--exec" in options else ["--ack"]), *options]
 
     def clients():
         return len(server.json("client", "list"))
@@ -68,6 +70,20 @@ def _(context):
 
         same(filters(server), [])
         same([one["body"] for one in server.receive("t", "g", 1)], ["c"], "what no script takes")
+
+
+@case("scripts: one whose tag the members skip is refused, and gets its messages after the error's command", gate=True)
+def _(context):
+    server = group_on(context)
+    store_tagged(server, "b1", "a1")
+    with script(server, "--tag", "a", "--exec", "true"):
+        await_lag(server, 0)
+
+        refusal = server.ctl("receive", "t", "--group", "g", "--ack", "--tag", "b", status=USAGE)
+        server.ctl(*shlex.split(refusal.split("`")[1])[1:])
+
+        with script(server, "--tag", "b") as own:
+            until(lambda: own() == ["b1"], SECONDS, "the script gets what was skipped")
 
 
 @case("scripts: the second one can have an SQL filter")

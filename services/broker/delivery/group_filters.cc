@@ -6,6 +6,7 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "services/broker/members/member_differences.h"
 #include "services/common/base/error_fields.h"
 #include "services/common/base/errors.h"
@@ -58,6 +59,32 @@ absl::Status RefuseFilter(const Subscription& subscription, std::string_view cli
   return WithReason(why, Reason::kTooManyFilters);
 }
 
+// A script's filter does not become one of the subscription's, since a single run would then hold up the members. So a
+// script that consumes a tag which connected members skip is refused. Of SQL filters, nobody can tell.
+absl::Status CheckTagsOfScript(Subscription& subscription, const ReceiveCommand& command, const ClientTable& clients) {
+  if (command.client.guest != ClientRef::Guest::kConsumes || !SharesMessages(subscription)) return absl::OkStatus();
+  const auto skips = [&clients](const Takers::Member& member) {
+    return !member.has_no_session && (member.kind != MemberKind::kReceiver || !clients.IsGuest(member.client));
+  };
+  const auto is_in_use = [&skips](const Takers::Taker& taker) { return std::ranges::any_of(taker.members, skips); };
+  if (command.filter.kind() == FilterKind::kSql || std::ranges::none_of(subscription.takers.all(), is_in_use))
+    return absl::OkStatus();
+  std::optional<Filter> skipped = command.filter;
+  std::vector<std::string> tags;
+  for (const Takers::Taker& taker : subscription.takers.all()) {
+    if (!taker.IsOfGroup()) continue;
+    skipped = skipped->Beyond(taker.filter);
+    if (!skipped || taker.filter.kind() == FilterKind::kSql) return absl::OkStatus();
+    tags.push_back(taker.filter.ToString());
+  }
+  return errors::PreconditionFailed(
+      absl::StrCat("group '", subscription.group_name(), "' skips the messages of topic '", subscription.topic_name(),
+                   "' with the tags '", skipped->ToString(),
+                   "', so this command would miss them. Give it a group of its own, or run ",
+                   "`fulmarctl subscription update '", subscription.group_name(), "' '", subscription.topic_name(),
+                   "' --tag '", absl::StrJoin(tags, " || "), " || ", skipped->ToString(), "'`"));
+}
+
 // Who has entered a filter into the stored subscription.
 struct Holders {
   bool this_shard = false, others = false;
@@ -108,6 +135,7 @@ absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const Wai
   Takers::Member member{.client = receive.client, .has_no_session = command.client.has_no_session};
   if (command.stream != 0)
     member = {MemberKind::kStream, ClientHash(command.client.client_id, command.client.nonce), command.stream};
+  FULMAR_RETURN_IF_ERROR(CheckTagsOfScript(subscription, command, clients_));
   const bool is_guest = IsGuest(subscription, command);
   Wish wish{.filter = command.filter,
             .max_bytes = command.max_bytes < kBeyondAnyMessage ? command.max_bytes : 0,
@@ -120,19 +148,14 @@ absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const Wai
   return Add(subscription, wish);
 }
 
-// A script that consumes by the subscription's only filter is a member, so that it skips the other messages. So is one
-// whose messages the present members would skip. In an idle group, it must not make the time of their filters run.
+// A script that consumes by the subscription's only filter is a member, so that it skips the other messages.
 bool GroupFilters::IsGuest(Subscription& subscription, const ReceiveCommand& command) const {
   if (command.client.guest == ClientRef::Guest::kNo || !SharesMessages(subscription)) return false;
-  if (command.client.guest == ClientRef::Guest::kLooks || subscription.takers.heard() == 0) return true;
-  bool has_others = false, are_others_here = false;
-  for (const Takers::Taker& taker : subscription.takers.all()) {
-    if (!taker.IsOfGroup() || taker.filter == command.filter) continue;
-    if (!command.filter.Beyond(taker.filter)) return true;
-    has_others = true;
-    are_others_here = are_others_here || !taker.members.empty();
-  }
-  return has_others && !are_others_here;
+  const auto differs = [&command](const Takers::Taker& taker) {
+    return taker.IsOfGroup() && !(taker.filter == command.filter);
+  };
+  return command.client.guest == ClientRef::Guest::kLooks || subscription.takers.heard() == 0 ||
+         std::ranges::any_of(subscription.takers.all(), differs);
 }
 
 absl::StatusOr<uint64_t> GroupFilters::AddGuest(Subscription& subscription, const Wish& wish) {

@@ -150,17 +150,19 @@ TEST_F(LastingFiltersTest, AScriptThatHasTheOnlyFilterSkipsWhatItDoesNotTake) {
   EXPECT_EQ(Row().lag, 0);
 }
 
-TEST_F(LastingFiltersTest, AScriptGetsTheMessagesThatTheMembersBesideItSkip) {
+TEST_F(LastingFiltersTest, AScriptIsRefusedUntilTheGroupKeepsItsMessages) {
   const ReceiveCommand script = Guest("r", ClientRef::Guest::kConsumes);
   Start();
   Put({"r1", "p1"});
   ASSERT_THAT(Get(By("service", "p")), ElementsAre("p1"));
-  ASSERT_EQ(Row().lag, 0);
 
+  EXPECT_THAT(std::string(Receive("t", "g", script).status().message()),
+              testing::HasSubstr("subscription update 'g' 't' --tag 'p || r'"));
+  EXPECT_EQ(Row().lag, 0);
+
+  SetFilters({"p || r"});
+  EXPECT_THAT(Get(By("service", "p")), ElementsAre());
   EXPECT_THAT(Get(script), ElementsAre("r1"));
-  Put({"r2", "p2"});
-  EXPECT_THAT(Get(By("service", "p")), ElementsAre("p2"));
-  EXPECT_THAT(Get(script), ElementsAre("r2"));
 }
 
 TEST_F(LastingFiltersTest, AGuestHoldsUpNoClassicMember) {

@@ -22,7 +22,8 @@ def settle_by_hand(team):
 
     def clear_the_way():
         """A guest skips nothing, so the messages that only members would skip hold up those behind them."""
-        team.command("receive", topic, *own, "--tag", expression(unwanted), "--max", 8, "--ack", "--wait", "1s")
+        wish = ("--tag", expression(unwanted), "--max", 8, "--ack", "--wait", "1s")
+        team.command("receive", topic, *own, *wish, may_refuse=True)  # A stopped member may still seem connected.
 
     def take():
         wish = ("--tag", expression(team.reads[topic]), "--max", 1, "--invisible", "10m", "--wait", "2s")

@@ -173,7 +173,7 @@ export const findings: Record<string, [string, string]> = {
     "如果该消费组需要这些消息，请执行 `fulmarctl group reset-offset {group} --topic {topic} --time {time}`。此后已完成的消息也会重新投递。",
   ],
   filter_missed_removed: [
-    "{topic} 中最多有 {messages} 条消息符合 {group} 的一个过滤条件，但它们已被跳过，并在该条件出现之前因超出保留期限而被删除。",
+    "{topic} 中最多有 {messages} 条消息可能符合 {group} 的一个过滤条件，但它们已被跳过，并在该条件出现之前因超出保留期限而被删除。SQL 过滤条件也可能没有错过任何消息。",
     "如果该消费组需要这些消息，必须由生产者重新发送。对于可能离线数天的消费者，请声明其过滤条件：`fulmarctl subscription update --help`。",
   ],
   overdue_transactions: [
