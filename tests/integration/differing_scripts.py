@@ -91,9 +91,9 @@ def _(context):
     check_second_gets_its_own(group_on(context), ("--sql", "TAGS = 'b'"))
 
 
-@case("scripts: the subscription can have the filter of the first one, or those of both")
+@case("scripts: the subscription can have the filters of both")
 def _(context):
-    for declared, lag in ((["--tag", "a"], 0), (["--tag", "a || b"], 0), (["--tag", "a", "--sql", "TAGS = 'b'"], 1)):
+    for declared, lag in ((["--tag", "a || b"], 0), (["--tag", "a", "--sql", "TAGS = 'b'"], 1)):
         server = group_on(context)
         server.ctl("subscription", "update", "g", "t", *declared)
 

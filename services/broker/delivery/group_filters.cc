@@ -60,15 +60,10 @@ absl::Status RefuseFilter(const Subscription& subscription, std::string_view cli
 }
 
 // A script's filter does not become one of the subscription's, since a single run would then hold up the members. So a
-// script that consumes a tag which connected members skip is refused. Of SQL filters, nobody can tell.
-absl::Status CheckTagsOfScript(Subscription& subscription, const ReceiveCommand& command, const ClientTable& clients) {
+// script that consumes a tag which the group skips is refused. Of SQL filters, nobody can tell.
+absl::Status CheckTagsOfScript(Subscription& subscription, const ReceiveCommand& command) {
   if (command.client.guest != ClientRef::Guest::kConsumes || !SharesMessages(subscription)) return absl::OkStatus();
-  const auto skips = [&clients](const Takers::Member& member) {
-    return !member.has_no_session && (member.kind != MemberKind::kReceiver || !clients.IsGuest(member.client));
-  };
-  const auto is_in_use = [&skips](const Takers::Taker& taker) { return std::ranges::any_of(taker.members, skips); };
-  if (command.filter.kind() == FilterKind::kSql || std::ranges::none_of(subscription.takers.all(), is_in_use))
-    return absl::OkStatus();
+  if (subscription.takers.heard() == 0 || command.filter.kind() == FilterKind::kSql) return absl::OkStatus();
   std::optional<Filter> skipped = command.filter;
   std::vector<std::string> tags;
   for (const Takers::Taker& taker : subscription.takers.all()) {
@@ -135,7 +130,7 @@ absl::StatusOr<uint64_t> GroupFilters::Ask(Subscription& subscription, const Wai
   Takers::Member member{.client = receive.client, .has_no_session = command.client.has_no_session};
   if (command.stream != 0)
     member = {MemberKind::kStream, ClientHash(command.client.client_id, command.client.nonce), command.stream};
-  FULMAR_RETURN_IF_ERROR(CheckTagsOfScript(subscription, command, clients_));
+  FULMAR_RETURN_IF_ERROR(CheckTagsOfScript(subscription, command));
   const bool is_guest = IsGuest(subscription, command);
   Wish wish{.filter = command.filter,
             .max_bytes = command.max_bytes < kBeyondAnyMessage ? command.max_bytes : 0,

@@ -123,13 +123,13 @@ TEST_P(IdleGroupTest, AGuestSkipsNothingHoweverLongItStays) {
 }
 
 TEST_P(IdleGroupTest, AGuestThatConsumesEndsNoFilter) {
-  Get(By("service", "p"));
+  Get(By("service", "p || r"));
   scheduler.RunFor(absl::Minutes(5));
   Put({"p1", "r1", "p2"});
 
   Pass(absl::Minutes(10), [&] { Get(Guest("r", ClientRef::Guest::kConsumes)); });
 
-  EXPECT_THAT(Get(By("service", "p")), ElementsAre("p1", "p2"));
+  EXPECT_THAT(Get(By("service", "p || r")), ElementsAre("p1", "p2"));
 }
 
 TEST_P(IdleGroupTest, AGuestThatConsumesGivesTheGroupNoFirstFilter) {
@@ -155,6 +155,8 @@ TEST_F(LastingFiltersTest, AScriptIsRefusedUntilTheGroupKeepsItsMessages) {
   Start();
   Put({"r1", "p1"});
   ASSERT_THAT(Get(By("service", "p")), ElementsAre("p1"));
+  shard->ClientTerminated({.client_id = "service"}, "g");
+  scheduler.RunFor(absl::Hours(1));
 
   EXPECT_THAT(std::string(Receive("t", "g", script).status().message()),
               testing::HasSubstr("subscription update 'g' 't' --tag 'p || r'"));

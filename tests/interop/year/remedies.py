@@ -22,8 +22,8 @@ def settle_by_hand(team):
 
     def clear_the_way():
         """A guest skips nothing, so the messages that only members would skip hold up those behind them."""
-        wish = ("--tag", expression(unwanted), "--max", 8, "--ack", "--wait", "1s")
-        team.command("receive", topic, *own, *wish, may_refuse=True)  # A stopped member may still seem connected.
+        tags = ", ".join(f"'{tag}'" for tag in sorted(unwanted))  # `--tag` is refused for tags that the group skips.
+        team.command("receive", topic, *own, "--sql", f"TAGS IN ({tags})", "--max", 8, "--ack", "--wait", "1s")
 
     def take():
         wish = ("--tag", expression(team.reads[topic]), "--max", 1, "--invisible", "10m", "--wait", "2s")

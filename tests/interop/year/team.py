@@ -59,11 +59,11 @@ class Team:
         self.site.note(self.name, text)
 
     def command(self, *arguments, may_refuse=False):
-        """Returns the objects that it prints, or None if it has refused and has named the way on."""
+        """Returns the objects that it prints, or None if it has refused and has named the flag that forces it."""
         said = f"fulmarctl {' '.join(map(str, arguments))}"
         self.note(said)
         done = self.site.run(*arguments)
-        if may_refuse and (done.returncode == REFUSED and "--force" in done.stderr or "would miss them" in done.stderr):
+        if may_refuse and done.returncode == REFUSED and "--force" in done.stderr:
             self.note(done.stderr.strip())
             return None
         check(done.returncode == 0, f"{said}: exit {done.returncode}: {done.stderr}")
