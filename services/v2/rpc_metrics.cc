@@ -37,6 +37,7 @@ void RpcMetrics::NoteAnswer(const CallInfo& caller, const Wish& wish, int v2_cod
   constexpr int kNoMessageCame = 40401;
   if (v2_code == kV2Ok || v2_code == kNoMessageCame || v2_code == 0 || caller.is_passed_on || refusals_ == nullptr) return;
   if (caller.client_id.starts_with(kDoctorIdPrefix)) return;  // It only wants to know what the answer is.
+  if (reason == Reason::kOtherEpoch) return;  // Every ordered producer learns the shard's epoch in this way.
   refusals_->Count({.wish = wish,
                     .reason = reason == Reason::kOverQuota ? kOverQuota : V2CodeName(v2_code),
                     .error = text,

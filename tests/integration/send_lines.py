@@ -68,3 +68,13 @@ def _(context):
             sender.send_signal(stop)
             same(sender.wait(60), -stop)
             same(sender.stdout.read(), f"stored 2 messages (2 B) in topic {stop.name}; sent nothing after line 2\n")
+
+
+@case("fulmarctl send --lines: learning the shard's epoch counts as no refusal", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--type", "fifo")
+
+    server.ctl("send", "t", "--lines", "--message-group", "m", stdin="a\nb\n")
+
+    same(server.metric("fulmar_refused_calls_total"), 0, "refusals")
