@@ -6,10 +6,16 @@ endif()
 
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR aarch64)
-set(CMAKE_C_COMPILER aarch64-linux-gnu-gcc)
-set(CMAKE_CXX_COMPILER aarch64-linux-gnu-g++)
+set(CMAKE_C_COMPILER ${arm64_tools}/gcc/bin/aarch64-conda-linux-gnu-cc)
+set(CMAKE_CXX_COMPILER ${arm64_tools}/gcc/bin/aarch64-conda-linux-gnu-c++)
+set(FULMAR_OLDEST_GCC 15)  # tools/install-arm64 says why.
 set(CMAKE_SYSROOT ${arm64_tools}/root)
 set(CMAKE_CROSSCOMPILING_EMULATOR qemu-aarch64 -L ${CMAKE_SYSROOT})
+
+# This compiler does not know that Debian has a folder for each kind of machine.
+set(CMAKE_LIBRARY_ARCHITECTURE aarch64-linux-gnu)
+set(CMAKE_C_FLAGS_INIT "-B${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu -idirafter ${CMAKE_SYSROOT}/usr/include/aarch64-linux-gnu")
+set(CMAKE_CXX_FLAGS_INIT ${CMAKE_C_FLAGS_INIT})
 
 # Programs come from this machine, and everything else from the root.
 set(CMAKE_FIND_ROOT_PATH_MODE_PROGRAM NEVER)

@@ -15,14 +15,15 @@ function(fulmar_rust_library name)
   string(REGEX REPLACE "^name *= *\"([^\"]+)\".*$" "\\1" package "${package}")
   string(REPLACE "-" "_" package ${package})
   set(archive ${FULMAR_CARGO_TARGET_DIR}/release/lib${package}.a)
-  set(cargo ${FULMAR_CARGO})
+  set(build ${FULMAR_CARGO} build)
   if(FULMAR_RUST_TARGET)  # for another kind of machine
     set(archive ${FULMAR_CARGO_TARGET_DIR}/${FULMAR_RUST_TARGET}/release/lib${package}.a)
-    list(PREPEND cargo ${CMAKE_COMMAND} -E env RUSTC=${FULMAR_RUSTC} CARGO_BUILD_TARGET=${FULMAR_RUST_TARGET})
+    list(PREPEND build ${CMAKE_COMMAND} -E env RUSTC=${FULMAR_RUSTC} CARGO_BUILD_TARGET=${FULMAR_RUST_TARGET})
+    list(APPEND build --ignore-rust-version)  # tools/install-arm64 says why.
   endif()
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${crate}/src/*.rs)
   add_custom_command(OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/lib${package}.a
-    COMMAND ${cargo} build --release --locked --quiet --manifest-path ${crate}/Cargo.toml
+    COMMAND ${build} --release --locked --quiet --manifest-path ${crate}/Cargo.toml
       --target-dir ${FULMAR_CARGO_TARGET_DIR}
     COMMAND ${CMAKE_COMMAND} -E copy ${archive} ${CMAKE_CURRENT_BINARY_DIR}/lib${package}.a
     DEPENDS ${crate}/Cargo.toml ${crate}/Cargo.lock ${sources}

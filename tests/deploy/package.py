@@ -12,6 +12,7 @@ from launcher import free_address
 
 START_SECONDS = 60
 PROGRAMS = ["fulmar", "fulmarctl", "fulmar-bench"]
+OF_COMPILER = ["/usr/lib/fulmar/libstdc++.so.6", "/usr/lib/fulmar/libgcc_s.so.1"]
 WANTED = [
     *(f"/usr/bin/{program}" for program in PROGRAMS),
     *(f"/usr/share/man/man1/{program}.1.gz" for program in PROGRAMS),
@@ -21,6 +22,7 @@ WANTED = [
     "/usr/share/fulmar/fulmar.yaml",
     "/usr/share/doc/fulmar/changelog.gz",
     "/usr/share/doc/fulmar/copyright-of-libraries.gz",
+    *OF_COMPILER,
     "/usr/lib/systemd/system/fulmar.service",
     "/usr/lib/systemd/system/fulmar@.service",
 ]
@@ -207,3 +209,13 @@ def the_package_leads_to_the_first_message_on_debian_13(_):
         debian.ctl("send", "orders", "two pairs of boots")
         assert "two pairs of boots" in debian.ctl("receive", "orders", "--group", "billing", "--ack")
         debian.sh("fulmar-bench --version")
+
+
+@install_test
+def the_programs_load_the_libraries_of_their_compiler_and_miss_no_symbol(_):
+    with debian_with(package()) as debian:
+        debian.install("/packages/fulmar.deb")
+        for program in PROGRAMS:
+            loaded = debian.sh(f"ldd -r /usr/bin/{program}").replace("/bin/../", "/")
+            assert all(f"=> {library} " in loaded for library in OF_COMPILER), loaded
+            assert "not found" not in loaded and "undefined symbol" not in loaded, loaded

@@ -22,8 +22,9 @@ FILES = {
     *(f"{name}.{kind}" for name in (NAME, ARM_NAME) for kind in ("image.tar", "symbols.tar.zst", "cdx.json")),
     f"fulmar-{VERSION}.tgz",
 }
-# Some of each kind: static, headers, shared, Rust, and the console's page.
-COMPONENTS = {"librocksdb-dev", "libgrpc-dev", "nlohmann-json3-dev", "libssl3", "raft", "rust-std", "react"}
+# Some of each kind: static, headers, shared, Rust, and the console's page. The libraries of the compilers follow.
+COMPONENTS = {"librocksdb-dev", "libgrpc-dev", "nlohmann-json3-dev", "libssl3", "raft", "react"}
+COMPONENTS |= {"libstdc++", "libgcc", "rust-std"}
 
 
 def build_id(program):
