@@ -1,3 +1,4 @@
+# Users build the C++ client with the tools of their own project, so it asks for less than the server does below.
 cmake_minimum_required(VERSION 3.25...4.4)
 
 file(STRINGS VERSION FULMAR_VERSION LIMIT_COUNT 1)
@@ -11,7 +12,9 @@ if(FULMAR_CLIENT_ONLY OR NOT PROJECT_IS_TOP_LEVEL)
   return()
 endif()
 
+cmake_minimum_required(VERSION 4.4)
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)
+include(Compiler)
 include(Options)
 include(Dependencies)
 include(TsanAbsl)

@@ -103,15 +103,13 @@ endif()
 # clang, whose opinions differ, is the judge of thread safety only.
 set(FULMAR_WARNINGS -Wall -Wextra -Wno-missing-field-initializers -Wno-unused-parameter)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  # gcc 12 reports overlapping copies inside std::string that cannot happen (gcc bug 105651).
+  # gcc reports overlapping copies inside std::string that cannot happen (gcc bug 105651).
   list(APPEND FULMAR_WARNINGS -Wno-restrict)
   if(FULMAR_WERROR)
     list(APPEND FULMAR_WARNINGS -Werror)
   endif()
   # Newer systems deprecate functions whose successors Debian 12 lacks, such as Abseil's HexStringToBytes.
-  if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
-    list(APPEND FULMAR_WARNINGS -Wno-deprecated-declarations)
-  endif()
+  list(APPEND FULMAR_WARNINGS -Wno-deprecated-declarations)
 else()
   list(APPEND FULMAR_WARNINGS -Wthread-safety -Werror=thread-safety)
 endif()

@@ -1,4 +1,4 @@
-# One image for all servers and tools, built from a clean clone with nothing but Debian 12's packages and what Cargo.lock and package-lock.json name:
+# One image for all servers and tools, built from a clean clone with Debian 12's libraries and the tools of tools/toolchain.txt:
 #
 #   docker build -f docker/Dockerfile -t fulmar:0.4.0 --build-arg VERSION=0.4.0 --build-arg REVISION="$(git rev-parse --short=12 HEAD)" .
 #
@@ -10,7 +10,7 @@ ARG DEBIAN=debian:bookworm-slim
 
 FROM ${DEBIAN} AS build
 WORKDIR /src
-COPY tools/install-deps tools/install-deps
+COPY tools/environment tools/install-deps tools/install-toolchain tools/toolchain.txt tools/
 RUN tools/install-deps build node && rm -rf /var/lib/apt/lists/*
 COPY . .
 # Node.js does not use the certificates of the system by itself.
@@ -19,12 +19,10 @@ RUN NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt tools/build-console
 ARG VERSION
 ARG REVISION=unknown
 RUN test "${VERSION:-$(cat VERSION)}" = "$(cat VERSION)" || { echo "VERSION says $(cat VERSION), not $VERSION" >&2; exit 1; }
-# The compiler cache tells locales apart. With that of the machine, a mounted cache has what was compiled outside.
-ARG LANG
 # With "no", the build takes half the time, and the server needs more CPU (tools/build-profiled).
 ARG PROFILED=yes
 RUN export FULMAR_REVISION="$REVISION"; \
-    if [ "$PROFILED" = no ]; then tools/build release fulmar fulmarctl fulmar-archive fulmar-bench && ln -s release/bin build/bin; \
+    if [ "$PROFILED" = no ]; then bash -c '. tools/environment && tools/build release fulmar fulmarctl fulmar-archive fulmar-bench' && ln -s release/bin build/bin; \
     else tools/build-profiled && ln -s profiled/bin build/bin; fi
 RUN docker/make-root /root-fs /symbols build/bin/fulmar build/bin/fulmarctl build/bin/fulmar-archive build/bin/fulmar-bench
 

@@ -50,6 +50,17 @@ def make_base(suite=SUITE):
     return base
 
 
+def make_base_with_rust():
+    """Returns the name of an image that is the base with this machine's Rust. tests/systems/copy-rust says why."""
+    name = f"{BASE}-rust-{run('rustc', '--version').split()[1]}"
+    if subprocess.run([*PODMAN, "image", "exists", name], check=False).returncode != 0:
+        with tempfile.TemporaryDirectory() as folder:
+            run("tests/systems/copy-rust", folder)
+            pathlib.Path(folder, "Dockerfile").write_text(f"FROM {make_base()}\nCOPY usr /usr\n")
+            build(f"{folder}/Dockerfile", folder, name)
+    return name
+
+
 def problem():
     """Why images cannot be built and run on this machine; nothing when they can."""
     try:

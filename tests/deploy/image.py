@@ -48,7 +48,8 @@ def the_image_is_built_from_a_clean_clone_and_small(_):
     with tempfile.TemporaryDirectory() as clone:
         run("git", "clone", "-q", ROOT, clone)
         started = time.monotonic()
-        containers.build(f"{clone}/docker/Dockerfile", clone, IMAGE, "--build-arg", f"VERSION={VERSION}", "--build-arg", f"REVISION={revision}", "--build-arg", "LANG")
+        containers.build(f"{clone}/docker/Dockerfile", clone, IMAGE, "--build-arg", f"VERSION={VERSION}", "--build-arg", f"REVISION={revision}",
+                         "--build-arg", f"DEBIAN={containers.make_base_with_rust()}")
     about = json.loads(podman("image", "inspect", IMAGE))[0]
     print(f"image: {about['Size'] / 1e6:.0f} MB, built in {time.monotonic() - started:.0f} s", flush=True)
     assert about["Size"] < MAX_BYTES, f"{about['Size']} bytes, at most {MAX_BYTES} are wanted"
