@@ -95,7 +95,7 @@ class Reporter(Report):
             self.line("FAIL", "the list of tests", report.longreprtext)
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-    def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None, None, None]:
+    def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None]:
         """A run that was cut short gets no result line, so that nobody takes it for a whole one."""
         yield
         if session.exitstatus in COMPLETE:

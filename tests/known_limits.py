@@ -9,7 +9,7 @@ from report import ROOT, LimitMet
 PAGE = ROOT / "docs" / "limits.md"
 
 
-def known_limit(heading: str, failure: str) -> "contextlib._GeneratorContextManager[None]":
+def known_limit(heading: str, failure: str) -> contextlib._GeneratorContextManager[None]:
     """Decorates a test, or encloses the part of it that the limit with this heading makes fail.
 
     `failure` is an expression for what the test says then. The test fails if it says anything else, and if it succeeds.

@@ -23,7 +23,7 @@ class Part:
     folder: str = ""  # of its runner in tests/, if that is not its name
     arguments: Sequence[str] = ()  # of its runner
 
-    def but(self, *arguments: str, **changes: object) -> "Part":
+    def but(self, *arguments: str, **changes: object) -> Part:
         """The same part with further arguments for its runner, and with other values for some fields."""
         return dataclasses.replace(self, arguments=[*self.arguments, *arguments], **changes)
 

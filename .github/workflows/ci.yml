@@ -26,9 +26,12 @@ jobs:
     outputs:
       names: ${{ steps.list.outputs.names }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
       - id: list
         run: echo "names=$(python3 tests/slices.py)" >>"$GITHUB_OUTPUT"
 
@@ -56,12 +59,12 @@ jobs:
           apt-get update
           apt-get install -y --no-install-recommends ca-certificates git zstd
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the previous release is built from its commit, and the linters compare with an earlier one
           persist-credentials: false
       - id: cache
-        uses: actions/cache/restore@v4
+        uses: actions/cache/restore@v5
         with:
           path: |
             ~/.cache
@@ -70,17 +73,11 @@ jobs:
           restore-keys: |
             debian-${{ matrix.debian }}-${{ matrix.slice }}-
             debian-${{ matrix.debian }}-gate-
-      - name: Install micromamba, which fetches the object storages
-        if: matrix.slice != 'gate'
-        uses: mamba-org/setup-micromamba@v2
-        with:
-          micromamba-binary-path: /usr/local/bin/micromamba
-          init-shell: none
       # This limit is shorter than the job's, so that the steps below also run after a time-out.
       - run: .ci/run ${{ matrix.slice != 'gate' && format('--slice {0}', matrix.slice) || '' }}
         timeout-minutes: 180
       - if: failure() || cancelled()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs-debian-${{ matrix.debian }}-${{ matrix.slice }}
           path: |
@@ -88,7 +85,7 @@ jobs:
             build/dev/broken
             tests/record.json
       - if: ${{ !cancelled() && steps.cache.outcome == 'success' }}
-        uses: actions/cache/save@v4
+        uses: actions/cache/save@v5
         with:
           path: |
             ~/.cache

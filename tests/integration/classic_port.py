@@ -215,7 +215,7 @@ def check_heartbeats_count(server):
         connections.append(Connection(server))
         try:
             connections[-1].ask(HEART_BEAT, json.dumps({"clientID": f"c-{number}", "producerDataSet": groups}).encode())
-        except (AssertionError, OSError):
+        except AssertionError, OSError:
             continue  # closed, since it holds most
         server.ctl("send", "t", "others are served")
 
