@@ -41,6 +41,10 @@ if(FULMAR_MOLD AND CMAKE_CROSSCOMPILING)  # a cross compiler does not find it by
   add_link_options(-B/usr/libexec/mold)
 elseif(FULMAR_MOLD)
   add_link_options(-fuse-ld=mold)
+  # By default, gcc links these two libraries through scripts that the mold of Debian 13 cannot read.
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    add_link_options(-fno-link-libatomic -shared-libgcc)
+  endif()
 endif()
 
 # base_dir and hash_dir let build directories (and clones) share cache entries.
