@@ -21,10 +21,10 @@ REPEATED = [
     ("rust", "*/Cargo.toml", r'rust-version = "(.+)"'),
     ("maven", "tools/install-toolchain", r"MAVEN_RELEASE=(\d+\.\d+)"),
 ]
-# This script plays a micromamba that has a new CMake. Its fifth argument is the folder to install into.
-OFFERS_CMAKE = """mkdir -p "$5/bin"
-printf '#!/bin/sh\\necho cmake version 99.1\\n' >"$5/bin/cmake"
-chmod +x "$5/bin/cmake"
+# This script plays a micromamba that has a new CMake. Its fourth argument is the folder to install into.
+OFFERS_CMAKE = """mkdir -p "$4/bin"
+printf '#!/bin/sh\\necho cmake version 99.1\\n' >"$4/bin/cmake"
+chmod +x "$4/bin/cmake"
 """
 
 
