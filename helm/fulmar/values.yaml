@@ -138,7 +138,7 @@ backup:
   resources: {}               # empty: 256Mi of memory
   podLabels: {}
   podAnnotations: {}
-  extraEnv: []                # this and the next: in addition to those of the server
+  extraEnv: []                # this and the next add to those of the server. Of two variables with one name, this one counts
   envFrom: []
   extraVolumes: []
   extraVolumeMounts: []
@@ -257,7 +257,7 @@ standalone: {}
 
 registry:
   replicas: 1
-  # Brokers have the names of this many registries. They find further ones (`kubectl scale`, autoscaling) through the offset service, if that runs.
+  # Brokers have the names of this many registries. They find further ones through the offset service, if that runs.
   maxReplicas: 3
   autoscaling:
     enabled: false

@@ -34,9 +34,9 @@ def test(function):
     return function
 
 
-def render(*arguments, chart=CHART):
+def render(*arguments, chart=CHART, helm="helm"):
     """The objects, by KIND/NAME."""
-    text = run("helm", "template", RELEASE, chart, "--kube-version", KUBERNETES, "--namespace", NAMESPACE, *arguments)
+    text = run(helm, "template", RELEASE, chart, "--kube-version", KUBERNETES, "--namespace", NAMESPACE, *arguments)
     # The linters' Python, which tests/deploy/run puts first in PATH, has a YAML parser.
     objects = json.loads(
         run(

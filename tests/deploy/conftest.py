@@ -15,6 +15,7 @@ import containers
 import control_plane
 import files
 import growth
+import helm_upgrades
 import image
 import kubernetes
 import kubernetes_classic  # noqa: F401  (its tests join those of kubernetes)
@@ -27,12 +28,14 @@ from report import ROOT, Case, Skip, command_line
 
 WITHOUT_CONTAINERS = [
     test
-    for module in (alerts, chart, growth, control_plane, package, client_package, files, arm64)
+    for module in (alerts, chart, growth, control_plane, helm_upgrades, package, client_package, files, arm64)
     for test in module.TESTS
 ]
 GROUPS = {  # each is a slice, or part of one
     "chart": [
-        test for module in (alerts, chart, growth, control_plane, client_package, files) for test in module.TESTS
+        test
+        for module in (alerts, chart, growth, control_plane, helm_upgrades, client_package, files)
+        for test in module.TESTS
     ],
     "arm64": arm64.TESTS,
     "image": image.TESTS,

@@ -408,6 +408,7 @@ def clients_go_on_whatever_the_operator_does(binaries):
             traffic.during("an upgrade without the values", forget_the_values, may_fail=False)
             traffic.during("registries scaled out", scale_out, may_fail=False)
             traffic.during("registries scaled in", lambda: scale(1), may_fail=False)
+            scale(2)  # Upgrades keep this number, and clients need a second registry while one restarts.
             traffic.during("the offset service scaled in", shrink_offset_service, may_fail=False)
             prometheus.await_calm(pods=6)
             traffic.during("the offset service scaled out", grow_offset_service, may_fail=False)

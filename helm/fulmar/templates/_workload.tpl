@@ -18,6 +18,8 @@ One workload: configuration, headless service, StatefulSet, and a disruption bud
 {{- $config := include "fulmar.config" (dict "root" $root "values" $values "component" $component "own" .config) | fromYaml -}}
 {{- $pods := printf "%s-pods" $name -}}
 {{- $pod := dict "root" $root "component" $component "name" $name "values" $values "selector" $selector "config" $config "joining" (include "fulmar.joining" (dict "component" $component "values" $values "old" $old)) -}}
+{{- $count := include "fulmar.podCount" (dict "root" $root "component" $component "values" $values "old" $old) | fromJson -}}
+{{- $annotations := merge (dict "fulmar.replicas" $count.annotation) (default dict $values.annotations) -}}
 # Pods read their configuration from an annotation of their own. This copy is for people, and for pods of chart version 0.1.0 until they are replaced.
 apiVersion: v1
 kind: ConfigMap
@@ -42,11 +44,11 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "fulmar.metadata" (dict "root" $root "name" $name "component" $name "annotations" $values.annotations) | nindent 2 }}
+metadata: {{- include "fulmar.metadata" (dict "root" $root "name" $name "component" $name "annotations" $annotations) | nindent 2 }}
 spec:
   serviceName: {{ $pods }}
-  {{- with include "fulmar.podCount" (dict "values" $values "old" $old) }}
-  replicas: {{ . }}
+  {{- if hasKey $count "replicas" }}
+  replicas: {{ $count.replicas }}
   {{- end }}
   podManagementPolicy: Parallel
   updateStrategy: {{- toYaml $values.updateStrategy | nindent 4 }}
@@ -58,7 +60,7 @@ spec:
   {{- if $values.persistence.enabled }}
   {{- include "fulmar.claims" (dict "root" $root "name" $name "persistence" $values.persistence "old" $old) | nindent 2 }}
   {{- end }}
-  template: {{- include "fulmar.pod" $pod | nindent 4 }}
+  template: {{- include "fulmar.mergeVariables" (dict "pod" (include "fulmar.pod" $pod) "old" $old) | nindent 4 }}
 {{- $fewest := $values.replicas }}
 {{- with $values.autoscaling }}{{ if .enabled }}{{ $fewest = .minReplicas }}{{ end }}{{ end }}
 {{- if and $values.pdb.create (gt (int $fewest) 1) }}
@@ -75,11 +77,6 @@ spec:
   selector:
     matchLabels: {{- $selector | nindent 6 }}
 {{- end }}
-{{- end -}}
-
-{{/* With autoscaling, the number of pods that run already, if any: an upgrade must not change it. Takes values, old. */}}
-{{- define "fulmar.podCount" -}}
-{{- if (default dict .values.autoscaling).enabled }}{{ dig "spec" "replicas" "" .old }}{{ else }}{{ .values.replicas }}{{ end -}}
 {{- end -}}
 
 {{/*

@@ -13,7 +13,8 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 0  # a second run would succeed, and hide that the first one has missed messages
-      template: {{- include "fulmar.archivePod" (dict "root" $ "archive" $archive "labels" $labels "restartPolicy" "Never") | nindent 8 }}
+      {{- $pod := include "fulmar.archivePod" (dict "root" $ "archive" $archive "labels" $labels "restartPolicy" "Never") }}
+      template: {{- include "fulmar.mergeVariables" (dict "pod" $pod "old" (lookup "batch/v1" "CronJob" (include "fulmar.namespace" $) $metadata.name)) | nindent 8 }}
 {{- else }}
 apiVersion: apps/v1
 kind: Deployment
@@ -23,7 +24,8 @@ spec:
   strategy: {type: Recreate}  # of two, one would only wait
   selector:
     matchLabels: {{- merge (dict) (include "fulmar.selectorLabels" $ | fromYaml) $labels | toYaml | nindent 6 }}
-  template: {{- include "fulmar.archivePod" (dict "root" $ "archive" $archive "labels" $labels "restartPolicy" "Always") | nindent 4 }}
+  {{- $pod := include "fulmar.archivePod" (dict "root" $ "archive" $archive "labels" $labels "restartPolicy" "Always") }}
+  template: {{- include "fulmar.mergeVariables" (dict "pod" $pod "old" (lookup "apps/v1" "Deployment" (include "fulmar.namespace" $) $metadata.name)) | nindent 4 }}
 {{- if $.Values.metrics.serviceMonitor.enabled }}
 ---
 apiVersion: v1

@@ -26,7 +26,8 @@ spec:
       backoffLimit: 2
       # Otherwise a job that waits for its server's pod would keep all later ones from starting.
       activeDeadlineSeconds: {{ dig "deadlineSeconds" 43200 $.Values.backup | int }}
-      template: {{- include "fulmar.backupPod" (merge (dict "root" $ "job" $name) .) | nindent 8 }}
+      {{- $pod := include "fulmar.backupPod" (merge (dict "root" $ "job" $name) .) }}
+      template: {{- include "fulmar.mergeVariables" (dict "pod" $pod "old" (lookup "batch/v1" "CronJob" (include "fulmar.namespace" $) $name)) | nindent 8 }}
 {{- end }}
 {{- end }}
 
