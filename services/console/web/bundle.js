@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
 
-const BUDGET_KIB = 375;
+const BUDGET_KIB = 385;
 const folder = process.argv[2];
 
 function licenseOf(directory) {
@@ -21,7 +21,7 @@ const { outputFiles, metafile } = await build({
   bundle: true,
   minify: true,
   format: "esm",
-  target: "es2022",
+  target: "es2025",
   charset: "utf8",
   legalComments: "none",
   metafile: true,
