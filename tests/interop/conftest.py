@@ -37,7 +37,7 @@ from year import life  # noqa: E402
 LANGUAGES = ["java", "go", "node", "python", "cpp"]
 CLASSIC_LANGUAGES = ["java-classic", "java-classic-4", "go-classic", "spring"]  # clients of RocketMQ's older protocol, in scenarios of their own
 LONG_LANGUAGES = ["rust"]
-OLDER_JAVA = "java-older"  # runs what the gate runs with Java, but not in the gate
+OLDER = {"java": "java-older", "spring": "spring-older"}  # each runs what the gate runs with the newer client, but not in the gate
 YEAR = "year"  # in the place of a mode; each year draws its own
 MODES = ["standalone", "split", "gateway", "replicas", "replicas-direct", YEAR]
 TOGETHER = "all"  # in the place of a language
@@ -68,7 +68,7 @@ def released_binaries(commit):
 
 
 def languages_of(s):
-    return s.languages | {OLDER_JAVA} if "java" in s.languages and s.gate else s.languages
+    return s.languages | {older for newer, older in OLDER.items() if newer in s.languages and s.gate}
 
 
 class Run:
@@ -248,13 +248,13 @@ def pytest_cmdline_main(config):
         return None
     if getattr(options, "numprocesses", None):  # xdist would run the cases without Run.run(), which prepares their servers and ends their agents
         raise pytest.UsageError("scenarios run in threads, not in workers of xdist: use --parallel instead of -n")
-    every = LANGUAGES + CLASSIC_LANGUAGES + [OLDER_JAVA] + LONG_LANGUAGES
+    every = LANGUAGES + CLASSIC_LANGUAGES + [*OLDER.values()] + LONG_LANGUAGES
     if options.list:
         for s in SCENARIOS:
             print(f"{s.name:45} {'together' if s.together else ' '.join(l for l in every if l in languages_of(s)):25} {s.run.__doc__}")
         print(f"{'main_job':45} {'pairs of languages':25} {main_job.__doc__.splitlines()[0]} ...")
         return 0
-    named = options.lang.split(",") if options.lang else every if options.long else LANGUAGES + CLASSIC_LANGUAGES + [OLDER_JAVA] * (not options.gate)
+    named = options.lang.split(",") if options.lang else every if options.long else LANGUAGES + CLASSIC_LANGUAGES + [*OLDER.values()] * (not options.gate)
     options.languages = [lang for lang in every if lang in named and (options.mode != [YEAR] or lang in life.LANGUAGES)]
     known = {s.name for s in SCENARIOS} | {"main_job"}
     unknown = (set(named) - set(every)) | (set(options.scenario or []) - known)

@@ -24,7 +24,7 @@ def jars():
         if shutil.which("mvn") is None:
             raise RuntimeError("mvn is not installed (tools/install-deps java)")
         subprocess.run(["mvn", "-B", "-q", "-f", ROOT / "tools" / "bench" / "peer" / "pom.xml",
-                        "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies", f"-DoutputDirectory={target}"], check=True)
+                        "validate", "dependency:copy-dependencies", f"-DoutputDirectory={target}"], check=True)
     return target
 
 

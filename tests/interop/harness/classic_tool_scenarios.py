@@ -5,11 +5,13 @@ import re
 import subprocess
 import time
 
+import install
 from classic_consuming_scenarios import listen, send_some
 from classic_scenarios import CLASSIC_JAVA, PATIENCE, classic_send
 from context import Failure, check, has_all, ids
 from scenario import scenario
 
+CLIENT_VERSION = "V" + install.CLASSIC.replace(".", "_")  # as mqadmin prints it
 TOOL_TRIES, TOOL_SECONDS = 5, 120  # each command starts a virtual machine, beside many others
 
 
@@ -146,10 +148,11 @@ def mqadmin_works(c):
     check(stored == 8 and time.strftime("%Y-") in status, f"topicStatus: {status}")
     connections = mqadmin("consumerConnection", "-g", group)
     check(
-        "JAVA" in connections and "V5_5_0" in connections and topic in connections, f"consumerConnection: {connections}"
+        "JAVA" in connections and CLIENT_VERSION in connections and topic in connections,
+        f"consumerConnection: {connections}",
     )
     connections = mqadmin("producerConnection", "-g", "mqadmin-producers", "-t", topic)
-    check("V5_5_0" in connections, f"producerConnection: {connections}")
+    check(CLIENT_VERSION in connections, f"producerConnection: {connections}")
 
     queue, offset = answer["queue"], answer["offset"]
     for command, options in {

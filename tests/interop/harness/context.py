@@ -73,7 +73,7 @@ class Context:
 
     def endpoint(self, agent):
         """Where there are several, half of the languages know each."""
-        if agent.language in CLASSIC | {"spring"}:
+        if agent.language in CLASSIC | {"spring", "spring-older"}:
             self.cluster.await_registries()
             return ";".join(self.cluster.endpoints)
         return self.cluster.endpoints[sorted(WITH_RUST).index(agent.language.removesuffix("-older")) % len(self.cluster.endpoints)]

@@ -11,7 +11,7 @@ from context import check
 from ledger_programs import REPOSITORY, run
 from scenario import scenario
 
-JUNIT = "org.junit.platform:junit-platform-console-standalone:1.11.4"
+JUNIT = "org.junit.platform:junit-platform-console-standalone:6.1.3"
 
 
 def write_files_of_the_page(folder):
@@ -27,8 +27,10 @@ def jars_of(artifact):
     if not (folder / "lib").exists():
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "pom.xml").write_text(
-            "<project><modelVersion>4.0.0</modelVersion><groupId>test</groupId><artifactId>test</artifactId>"
-            f"<version>1</version><dependencies><dependency><groupId>{group}</groupId><artifactId>{name}</artifactId>"
+            "<project><modelVersion>4.0.0</modelVersion><parent><groupId>fulmar</groupId><artifactId>parent</artifactId>"
+            f"<version>0</version><relativePath>{install.PARENT_POM.relative_to(folder, walk_up=True)}</relativePath>"
+            "</parent><artifactId>test</artifactId>"
+            f"<dependencies><dependency><groupId>{group}</groupId><artifactId>{name}</artifactId>"
             f"<version>{version}</version></dependency></dependencies></project>"
         )
         install.copy_jars(folder / "install.log", folder, folder / "partial")

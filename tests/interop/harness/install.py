@@ -17,12 +17,13 @@ from typing import Callable
 
 AGENTS = pathlib.Path(__file__).resolve().parent.parent / "agents"
 JAVA_CLIENT = "rocketmq-client-java-"
+CLASSIC = "5.5.1"  # the version of RocketMQ and its classic client
 # Inlining and debug information take a third of the compiler's time. Programs that are built alike share what it has compiled.
 GO_FLAGS = ["-trimpath", "-gcflags=all=-l -dwarf=false"]
 # What the agents' modules ask for. An older Go fetches this toolchain; see go_command().
 GO_WANTED = (1, 27)
 GO_TOOLCHAIN = "go1.27.5"
-MAVEN_COPY = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+PARENT_POM = AGENTS / "pom.xml"  # It requires the versions of Java and Maven, and names those of the plugins.
 MAVEN = threading.Lock()  # two of them would write the same files of its repository
 # Maven and javac end within seconds, before the JVM's second compiler has paid for itself.
 SHORT_LIVED_JVM = "-XX:TieredStopAtLevel=1"
@@ -77,7 +78,7 @@ def version_of(command):
 
 def copy_jars(log, source, folder, *options):
     with MAVEN:
-        step(log, [need("mvn"), "-B", "-q", "-f", source / "pom.xml", *options, MAVEN_COPY, f"-DoutputDirectory={folder}"],
+        step(log, [need("mvn"), "-B", "-q", "-f", source / "pom.xml", *options, "validate", "dependency:copy-dependencies", f"-DoutputDirectory={folder}"],
              env={"MAVEN_OPTS": f"{SHORT_LIVED_JVM} {os.environ.get('MAVEN_OPTS', '')}"})
 
 
@@ -105,7 +106,7 @@ def install_java_older(source, target, log, is_fresh):
     return install_java(source, target, log, is_fresh, "-Dclient.version=5.2.0")
 
 
-def install_java_classic(source, target, log, is_fresh, version="5.5.0", server="5.5.0", main="ClassicAgent"):
+def install_java_classic(source, target, log, is_fresh, version=CLASSIC, server=CLASSIC, main="ClassicAgent", options=()):
     """RocketMQ's classic client; one agent for all its versions. A RocketMQ of the version `server` comes into the folder of that name."""
     java = need("java")
     jars, classes = target / "lib", target / "classes"
@@ -114,7 +115,7 @@ def install_java_classic(source, target, log, is_fresh, version="5.5.0", server=
             [(target / "server", server, ["-Pserver" if server.startswith("4") else "-Pserver,proxy"])] if server else [])
         for folder, its_version, profile in wanted:
             shutil.rmtree(folder, ignore_errors=True)
-            copy_jars(log, source, folder, *profile, f"-Dclassic.version={its_version}")
+            copy_jars(log, source, folder, *profile, *options, f"-Dclassic.version={its_version}")
         compile_java(log, jars, classes, "-sourcepath", AGENTS / "java-classic" / "src", source / "src" / f"{main}.java")
     return Language(target.name, [java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-Duser.home={home}",
                                   f"-Dinterop.language={target.name}", f"-Dinterop.client_version={version}",
@@ -126,7 +127,10 @@ def install_java_classic_4(source, target, log, is_fresh):
 
 
 def install_spring(source, target, log, is_fresh):
-    """2.3.3 to 2.3.5 bring clients that do not wait for the reply to a request."""
+    return install_java_classic(source / "spring", target, log, is_fresh, "2.3.6", server=None, main="SpringAgent", options=[f"-Dclient.version={CLASSIC}"])
+
+
+def install_spring_older(source, target, log, is_fresh):
     return install_java_classic(source / "spring", target, log, is_fresh, "2.3.1", server=None, main="SpringAgent")
 
 
@@ -202,11 +206,13 @@ def install_rust(source, target, log, is_fresh):
 
 # What an installation is made of: the agents of Node.js and Python run as they stand.
 INSTALLED = {"java": ["*"], "java-older": ["*"], "go": ["*"], "node": ["*.json"], "python": ["*.txt"], "rust": ["Cargo.*", "src/*"],
-             "java-classic": ["*"], "java-classic-4": ["*"], "go-classic": ["*"], "spring": ["spring/pom.xml", "*Agent.java"]}
+             "java-classic": ["*"], "java-classic-4": ["*"], "go-classic": ["*"], "spring": ["spring/pom.xml", "*Agent.java"],
+             "spring-older": ["spring/pom.xml", "*Agent.java"]}
 INSTALLERS: dict[str, Callable] = {
     "java": install_java, "java-older": install_java_older, "go": install_go, "node": install_node, "python": install_python, "rust": install_rust,
-    "java-classic": install_java_classic, "java-classic-4": install_java_classic_4, "go-classic": install_go, "spring": install_spring}
-SOURCES = {"java-older": "java", "java-classic-4": "java-classic", "spring": "."}  # where it is not the folder of the same name
+    "java-classic": install_java_classic, "java-classic-4": install_java_classic_4, "go-classic": install_go, "spring": install_spring,
+    "spring-older": install_spring_older}
+SOURCES = {"java-older": "java", "java-classic-4": "java-classic", "spring": ".", "spring-older": "."}  # where it is not the folder of the same name
 
 
 def install(name, build, logs):
@@ -216,7 +222,7 @@ def install(name, build, logs):
     log = logs / f"install-{name}.log"
     stamp = target / "installed"
     # The interpreter of the virtual environment and the node that ran npm are part of what was installed.
-    inputs = fingerprint(source, INSTALLED[name], pathlib.Path(__file__).read_text(), sys.version, shutil.which("node") or "")
+    inputs = fingerprint(source, INSTALLED[name], pathlib.Path(__file__).read_text(), PARENT_POM.read_text(), sys.version, shutil.which("node") or "")
     is_fresh = stamp.exists() and stamp.read_text() == inputs
     if not is_fresh:
         stamp.unlink(missing_ok=True)

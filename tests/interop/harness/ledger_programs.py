@@ -6,13 +6,13 @@ import shutil
 import subprocess
 
 from context import check
+from install import PARENT_POM
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 SNIPPETS = REPOSITORY / "docs" / "snippets" / "ledger"
 PROTO = "fulmar/ledger/v1/ledger.proto"
 TOOLS = REPOSITORY / "build" / "interop" / "ledger-tools"  # protoc's plugins, kept from run to run
-MAVEN_COPY = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy"
-GO_PLUGIN = "google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.5.1"
+GO_PLUGIN = "google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.2"
 
 
 def run(command, seconds=300, **options):
@@ -61,7 +61,7 @@ def run_java(language, home, endpoint):
     arch = {"x86_64": "linux-x86_64", "aarch64": "linux-aarch_64"}[platform.machine()]
     plugin = TOOLS / f"protoc-gen-grpc-java-{version}-{arch}.exe"
     if not plugin.exists():
-        run([shutil.which("mvn"), "-B", "-q", MAVEN_COPY, f"-Dartifact=io.grpc:protoc-gen-grpc-java:{version}:exe:{arch}", f"-DoutputDirectory={TOOLS}"], cwd=TOOLS)
+        run([shutil.which("mvn"), "-B", "-q", "-f", PARENT_POM, "dependency:copy", f"-Dartifact=io.grpc:protoc-gen-grpc-java:{version}:exe:{arch}", f"-DoutputDirectory={TOOLS}"], cwd=TOOLS)
         plugin.chmod(0o755)
     generated = home / "gen"
     generated.mkdir()

@@ -2,9 +2,13 @@
 <!-- Kafka's broker and Java client, as published. tools/bench/versus starts them. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fulmar.bench</groupId>
+  <parent>
+    <groupId>fulmar</groupId>
+    <artifactId>parent</artifactId>
+    <version>0</version>
+    <relativePath>../../../tests/interop/agents/pom.xml</relativePath>
+  </parent>
   <artifactId>kafka</artifactId>
-  <version>1</version>
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
@@ -14,7 +18,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>

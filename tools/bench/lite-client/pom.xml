@@ -2,9 +2,13 @@
 <!-- The official Java client, for tools/bench/channels. It cannot share a class path with the proxy. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fulmar.bench</groupId>
+  <parent>
+    <groupId>fulmar</groupId>
+    <artifactId>parent</artifactId>
+    <version>0</version>
+    <relativePath>../../../tests/interop/agents/pom.xml</relativePath>
+  </parent>
   <artifactId>lite-client</artifactId>
-  <version>1</version>
   <dependencies>
     <dependency>
       <groupId>org.apache.rocketmq</groupId>

@@ -2,9 +2,13 @@
 <!-- The peer that figures are held against: RocketMQ's broker with its gRPC proxy, as published. tools/bench/first_slice starts it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fulmar.bench</groupId>
+  <parent>
+    <groupId>fulmar</groupId>
+    <artifactId>parent</artifactId>
+    <version>0</version>
+    <relativePath>../../../tests/interop/agents/pom.xml</relativePath>
+  </parent>
   <artifactId>peer</artifactId>
-  <version>1</version>
   <dependencies>
     <dependency>
       <groupId>org.apache.rocketmq</groupId>

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from turns.processes import ROOT, Failure, run, say
 
 SOURCES = ROOT / "tools" / "bench"
-COPY_JARS = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+COPY_JARS = ["validate", "dependency:copy-dependencies"]
 
 
 def built(name: str, inputs: list[pathlib.Path], command: Callable[[pathlib.Path], list[object]]) -> pathlib.Path:
@@ -28,7 +28,7 @@ def built(name: str, inputs: list[pathlib.Path], command: Callable[[pathlib.Path
 
 def class_path(name: str, *classes: str) -> str:
     pom = SOURCES / name / "pom.xml"
-    jars = built(name, [pom], lambda to: ["mvn", "-B", "-q", "-f", pom, COPY_JARS, f"-DoutputDirectory={to}"])
+    jars = built(name, [pom], lambda to: ["mvn", "-B", "-q", "-f", pom, *COPY_JARS, f"-DoutputDirectory={to}"])
     sources = [SOURCES / "java" / f"{one}.java" for one in ("Turn", *classes)]
     javac = ["javac", "-proc:none", "-cp", f"{jars}/*"]
     ours = built(f"{name}-classes", [pom, *sources], lambda to: [*javac, "-d", to, *sources])

@@ -2,12 +2,12 @@
 <!-- Only resolves the jars that the agent is compiled and run with; javac does the rest (see install.py, which also says the version of the client). -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fulmar</groupId>
+  <parent>
+    <groupId>fulmar</groupId>
+    <artifactId>parent</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>interop-classic-agent</artifactId>
-  <version>0</version>
-  <properties>
-    <classic.version>5.5.0</classic.version>
-  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
@@ -23,7 +23,6 @@
     <dependency>
       <groupId>com.google.code.gson</groupId>
       <artifactId>gson</artifactId>
-      <version>2.11.0</version>
     </dependency>
   </dependencies>
   <profiles>

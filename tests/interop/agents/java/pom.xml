@@ -2,9 +2,12 @@
 <!-- Only resolves the jars that the agent is compiled and run with; javac does the rest (see install.py). -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fulmar</groupId>
+  <parent>
+    <groupId>fulmar</groupId>
+    <artifactId>parent</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>interop-agent</artifactId>
-  <version>0</version>
   <properties>
     <client.version>5.2.2</client.version>
   </properties>
@@ -17,28 +20,22 @@
     <dependency>
       <groupId>com.google.code.gson</groupId>
       <artifactId>gson</artifactId>
-      <version>2.11.0</version>
     </dependency>
     <!-- For the ledger's program of docs/snippets: the client above has its own grpc inside. -->
     <dependency>
       <groupId>io.grpc</groupId>
       <artifactId>grpc-netty-shaded</artifactId>
-      <version>1.53.0</version>
+      <version>1.86.0</version>
     </dependency>
     <dependency>
       <groupId>io.grpc</groupId>
       <artifactId>grpc-protobuf</artifactId>
-      <version>1.53.0</version>
+      <version>1.86.0</version>
     </dependency>
     <dependency>
       <groupId>io.grpc</groupId>
       <artifactId>grpc-stub</artifactId>
-      <version>1.53.0</version>
-    </dependency>
-    <dependency>
-      <groupId>javax.annotation</groupId>
-      <artifactId>javax.annotation-api</artifactId>
-      <version>1.3.2</version>
+      <version>1.86.0</version>
     </dependency>
   </dependencies>
 </project>
