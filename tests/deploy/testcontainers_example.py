@@ -14,7 +14,7 @@ sys.path.insert(0, str(ROOT / "tests" / "interop" / "harness"))
 import fixture_scenarios
 import install
 
-TESTCONTAINERS = "org.testcontainers:testcontainers:1.21.3"
+TESTCONTAINERS = "org.testcontainers:testcontainers:2.0.5"
 ENGINE = shlex.join(map(str, PODMAN))
 # It runs in namespaces of its own. With an empty /run, the only engine that Testcontainers can find is this one.
 WITH_ENGINE = f"""
