@@ -8,7 +8,6 @@ import dataclasses
 import hashlib
 import os
 import pathlib
-import re
 import shutil
 import subprocess
 import sys
@@ -20,9 +19,6 @@ JAVA_CLIENT = "rocketmq-client-java-"
 CLASSIC = "5.5.1"  # the version of RocketMQ and its classic client
 # Inlining and debug information take a third of the compiler's time. Programs that are built alike share what it has compiled.
 GO_FLAGS = ["-trimpath", "-gcflags=all=-l -dwarf=false"]
-# What the agents' modules ask for. An older Go fetches this toolchain; see go_command().
-GO_WANTED = (1, 27)
-GO_TOOLCHAIN = "go1.27.5"
 PARENT_POM = AGENTS / "pom.xml"  # It requires the versions of Java and Maven, and names those of the plugins.
 MAVEN = threading.Lock()  # two of them would write the same files of its repository
 # Maven and javac end within seconds, before the JVM's second compiler has paid for itself.
@@ -44,12 +40,10 @@ class Language:
     directory: pathlib.Path | None = None  # where run_file must be called
 
 
-def need(*programs):
-    for program in programs:
-        path = shutil.which(program)
-        if path:
-            return path
-    raise Unavailable(f"{programs[0]} is not installed")
+def need(program):
+    if path := shutil.which(program):
+        return path
+    raise Unavailable(f"{program} is not installed")
 
 
 def step(log, command, cwd=None, env=None):
@@ -134,42 +128,9 @@ def install_spring_older(source, target, log, is_fresh):
     return install_java_classic(source / "spring", target, log, is_fresh, "2.3.1", server=None, main="SpringAgent")
 
 
-def go_command(target, log):
-    """A Go that is new enough, and the environment for it.
-
-    Go 1.21 and later fetch a newer toolchain by themselves. Debian 12 carries 1.19, which knows
-    nothing of that, but can download the same toolchain as the module it is published as; the
-    module cache drops the executable bits, which are set again on a copy.
-    """
-    go = need("go")
-    match = re.search(r"go version go(\d+)\.(\d+)", version_of([go, "version"]))
-    if not match:
-        raise Unavailable("'go version' says nothing usable")
-    version = (int(match[1]), int(match[2]))
-    if version >= GO_WANTED:
-        return go, {"GOTOOLCHAIN": "local"}
-    if version >= (1, 21):
-        return go, {"GOTOOLCHAIN": f"{GO_TOOLCHAIN}+auto"}
-    arch = version_of([go, "env", "GOARCH"]).strip()
-    root = target / f"toolchain-{GO_TOOLCHAIN}"
-    if not root.exists():
-        module = f"golang.org/toolchain@v0.0.1-{GO_TOOLCHAIN}.linux-{arch}"
-        step(log, [go, "mod", "download", module], cwd=target)
-        cache = pathlib.Path(version_of([go, "env", "GOMODCACHE"]).strip()) / module
-        partial = root.with_suffix(".partial")
-        shutil.rmtree(partial, ignore_errors=True)
-        step(log, ["cp", "-r", cache, partial])
-        step(log, ["chmod", "-R", "u+w", partial])
-        for tools in [partial / "bin", *(partial / "pkg" / "tool").iterdir()]:
-            for program in tools.iterdir():
-                program.chmod(0o755)
-        partial.rename(root)
-    return root / "bin" / "go", {"GOTOOLCHAIN": "local", "GOROOT": str(root)}
-
-
 def install_go(source, target, log, is_fresh):
     agent = target / "agent"
-    go, env = go_command(target, log)
+    go, env = need("go"), {"GOTOOLCHAIN": "local"}
     if not is_fresh:
         step(log, [go, "build", "-mod=readonly", *GO_FLAGS, "-o", agent, "."], cwd=source, env=env)
     # Its caches, when the home directory is another one.
@@ -178,7 +139,7 @@ def install_go(source, target, log, is_fresh):
 
 
 def install_node(source, target, log, is_fresh):
-    node, npm = need("node", "nodejs"), need("npm")
+    node, npm = need("node"), need("npm")
     if not is_fresh:
         for name in ("package.json", "package-lock.json"):
             shutil.copy(source / name, target / name)

@@ -2,12 +2,11 @@
 
 import functools
 import hashlib
-import importlib
 import pathlib
 import shutil
 from collections.abc import Callable
 
-from turns.processes import ROOT, Failure, run, say
+from turns.processes import ROOT, run, say
 
 SOURCES = ROOT / "tools" / "bench"
 COPY_JARS = ["validate", "dependency:copy-dependencies"]
@@ -49,19 +48,10 @@ def rocketmq() -> str:
     return class_path("peer", "ClassicTurns", "LoopbackReplication")
 
 
-def go(folder: pathlib.Path) -> list[str]:
-    """A Go that can fetch the toolchain that a module asks for, which Debian 12's cannot."""
-    interop = importlib.import_module("install")  # of tests/interop
-    try:
-        program, _ = interop.go_command(folder, folder / "go.log")
-    except interop.Unavailable as reason:
-        raise Failure(str(reason)) from reason
-    return ["env", "CGO_ENABLED=0", "GOTOOLCHAIN=auto", str(program)]
-
-
 @functools.cache
 def nats() -> pathlib.Path:
     """The folder with nats-server and nats-turns."""
     module = SOURCES / "nats"
     flags = ["-C", module, "-buildvcs=false"]
-    return built("nats", sorted(module.iterdir()), lambda to: [*go(to), "build", *flags, "-o", to, ".", "tool"])
+    go = ["env", "CGO_ENABLED=0", "go"]
+    return built("nats", sorted(module.iterdir()), lambda to: [*go, "build", *flags, "-o", to, ".", "tool"])

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path += [str(ROOT / "tests"), str(ROOT / "tests" / "interop" / "harness")]
+sys.path.append(str(ROOT / "tests"))
 from ports import Ports
 
 LOGS = ROOT / "build" / "logs" / "bench"
