@@ -19,6 +19,9 @@ REPEATED = [
     ("go", "*/go.mod", r"(?m)^go (\d+\.\d+)"),
     ("go", "tools/install-toolchain", r"GO_RELEASE=(\d+\.\d+)"),
     ("rust", "*/Cargo.toml", r'rust-version = "(.+)"'),
+    ("node", "*/package.json", r'"node": ">=(\d+)"'),
+    ("java", "*/pom.xml", r"<requireJavaVersion>\s*<version>(.+)</"),
+    ("maven", "*/pom.xml", r"<requireMavenVersion>\s*<version>(.+)</"),
     ("maven", "tools/install-toolchain", r"MAVEN_RELEASE=(\d+\.\d+)"),
 ]
 # This script plays a micromamba that has a new CMake. Its fourth argument is the folder to install into.
