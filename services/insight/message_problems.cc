@@ -96,7 +96,8 @@ constexpr Cause kBacklogOverdue{
     "backlog_overdue", v1::Finding::DEGRADED,
     "{group} keeps {size} of {topic} beyond the retention, because it has not finished the oldest of these messages: "
     "{messages} in all.",
-    "Start or add consumers. If nobody needs these messages, let them go: "
+    "Start or add consumers; `fulmarctl group why {group}` says what holds it up. If nobody needs the subscription, "
+    "let its messages go: "
     "`fulmarctl subscription delete {group} {topic}`."};
 constexpr Cause kRetriesOverdue{
     "retries_overdue", v1::Finding::DEGRADED,

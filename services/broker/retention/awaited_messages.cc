@@ -17,11 +17,25 @@ int64_t FirstSkippedToKeep(const SkippedMessages& skipped, absl::Time now) {
   return std::min(skipped.MayGoBackTo(now), missed ? missed->first_offset : INT64_MAX);
 }
 
-// Nobody waits for skipped messages yet, so a day of them must not fill the disk. Those that were overdue have had
-// their space all along, and stay until it is full.
-bool HasRoomForSkipped(const ShardContext& context, const SkippedMessages& skipped, int64_t first) {
+// Estimates from a sample how many bytes the queue keeps beyond the server's limits, from this offset on.
+uint64_t OverdueBytesFrom(const ShardContext& context, const Queue& queue, int64_t first) {
+  constexpr size_t kSample = 64;
+  first = std::max(first, queue.counters.min);
+  common::CountVisits(common::kVisitsPerLookUp);
+  const auto sample = context.state.index().Read(queue.id, first, queue.overdue_below, kSample);
+  if (!sample.ok() || sample->empty()) return 0;
+  uint64_t bytes = 0;
+  for (const index::QueueEntry& entry : *sample) bytes += entry.length;
+  return bytes / sample->size() * static_cast<uint64_t>(queue.overdue_below - first);
+}
+
+// Nobody waits for skipped messages yet, so a day of them must not fill the disk. On a tight one, a topic may keep a
+// hundredth of it for them. Those that were overdue have had their space all along, and stay until it is full.
+bool HasRoomForSkipped(const ShardContext& context, const SubscribedQueue& own, int64_t first) {
   const log::LogStats log = context.log->Stats();
-  return log.space.ok() && (!IsTight(log) || first < skipped.overdue_below());
+  if (!log.space.ok()) return false;
+  if (!IsTight(log) || first < own.skipped.overdue_below()) return true;
+  return OverdueBytesFrom(context, own.queue, first) * own.subscription.topic->queues.size() < SpaceOfLog(log) / 100;
 }
 
 }  // namespace
@@ -82,7 +96,7 @@ void AwaitedMessages::Add(const ShardContext& context, const Subscription& reade
     cursors_[i] = std::min(cursors_[i], FirstAwaitedBy(reader, from_ + i));
     const SubscribedQueue* const own = reader.queues().Find(static_cast<int64_t>(from_ + i));
     const int64_t skipped = own == nullptr ? INT64_MAX : FirstSkippedToKeep(own->skipped, now);
-    if (skipped < cursors_[i] && HasRoomForSkipped(context, own->skipped, skipped)) cursors_[i] = skipped;
+    if (skipped < cursors_[i] && HasRoomForSkipped(context, *own, skipped)) cursors_[i] = skipped;
   }
 }
 

@@ -232,6 +232,31 @@ TEST_F(SkippedBacklogTest, AYoungOneThatIsBeyondTheSizeStaysOnADiskThatIsTight) 
   EXPECT_EQ(Work("refund"), 1);
 }
 
+TEST_F(SkippedBacklogTest, OnADiskThatTheLimitKeepsTightAFewSkippedMessagesStayAndManyGiveWay) {
+  files.SetCapacity(96 * kSegment);
+  options.retention_time = absl::Hours(72);
+  options.retention_bytes = 72 * kSegment;
+  Start();
+  Subscribe("workers");
+  const auto send_a_disk_full = [this](const std::string& topic) {
+    for (int i = 0; i < 4 * 96; ++i) {
+      ASSERT_TRUE(Send(topic, {std::string(kSegment / 4, 'x')}, "other").ok()) << topic << " " << i;
+      Receive("orders", "workers",
+              {.client = {.client_id = "paid"}, .filter = *Filter::Parse(FilterKind::kTag, "paid")})
+          .IgnoreError();
+      scheduler.RunFor(absl::Seconds(5));
+    }
+  };
+  ASSERT_TRUE(Send("orders", {"refund"}, "refund").ok());
+  ASSERT_EQ(Work("paid"), 0);
+
+  send_a_disk_full("noise");
+  ASSERT_TRUE(IsTight(Status().log));
+  EXPECT_EQ(Work("refund"), 1);
+
+  send_a_disk_full("orders");
+}
+
 TEST_F(SkippedBacklogTest, WhatAFilterHasMissedStaysWhileHealthOffersToBringIt) {
   options.retention_time = absl::Hours(40);
   StartWithOldBacklog();

@@ -199,7 +199,7 @@ export const findings: Record<string, [string, string]> = {
   more_topics: ["另有 {problems} 个主题问题未列出。", "消费者组列表会显示每个正在丢失消息的组。"],
   backlog_overdue: [
     "{group} 尚未处理完 {topic} 中较早的消息，因此有 {messages} 条消息（{size}）在超出保留期限后仍被保留。",
-    "请启动或增加消费者。如果不再需要这些消息，可执行 `fulmarctl subscription delete {group} {topic}` 将其释放。",
+    "请启动或增加消费者；`fulmarctl group why {group}` 会说明原因。如果不再需要该订阅，可执行 `fulmarctl subscription delete {group} {topic}` 释放其消息。",
   ],
   retries_overdue: [
     "{group} 尚未处理完较早的重试消息，因此这些消息（{size}）在超出保留期限后仍被保留。",
