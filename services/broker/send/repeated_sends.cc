@@ -116,9 +116,9 @@ SendOutcome LostAnswerTo(const ShardContext& context, const Topic& topic, const 
 }
 
 // The batch of a stream is answered with runs of messages.
-std::vector<SendOutcome> OnePerMessage(std::vector<SendOutcome> runs) {
+std::vector<SendOutcome> OnePerMessage(const std::vector<SendOutcome>& runs) {
   std::vector<SendOutcome> outcomes;
-  for (SendOutcome& run : runs) {
+  for (SendOutcome run : runs) {
     for (int32_t left = std::exchange(run.count, 1); left > 0; --left, ++run.offset) outcomes.push_back(run);
   }
   return outcomes;
@@ -306,7 +306,7 @@ void RepeatedSends::Settle(Topic& topic, Waiting repeat, Round& round) {
   resume_(topic, std::move(repeat.command),
           [outcomes = std::move(outcomes), open = std::move(open),
            done = std::move(repeat.done)](absl::StatusOr<std::vector<SendOutcome>> rest) mutable {
-            if (rest.ok()) *rest = OnePerMessage(*std::move(rest));
+            if (rest.ok()) *rest = OnePerMessage(*rest);
             for (size_t i = 0; i < open.size(); ++i) {
               if (rest.ok()) {
                 outcomes[open[i]] = std::move((*rest)[i]);
