@@ -181,6 +181,11 @@ class SkippedBacklogTest : public AwaitedMessagesTest {
     for (const char* const tag : {"paid", "refund"}) ASSERT_TRUE(Send("orders", {tag}, tag).ok());
     Outlast();
   }
+  void FillDiskUntilShort() {
+    (void)Drain("noise", "filler");
+    while (!IsShort(Status().log) && Send("noise", {std::string(kSegment / 4, 'x')}).ok())
+      scheduler.RunFor(absl::Seconds(2));
+  }
   // Returns how many messages a worker with this tag has finished in five minutes.
   int Work(const std::string& tag) {
     const Filter filter = Filter::Parse(FilterKind::kTag, tag).value();
@@ -208,9 +213,7 @@ TEST_F(SkippedBacklogTest, ItStaysOnADiskThatIsTight) {
   files.SetCapacity(96 * kSegment);
   StartWithOldBacklog();
   clock_ahead += absl::Hours(80);
-  (void)Drain("noise", "filler");
-  while (!IsShort(Status().log) && Send("noise", {std::string(kSegment / 4, 'x')}).ok())
-    scheduler.RunFor(absl::Seconds(2));
+  FillDiskUntilShort();
 
   EXPECT_EQ(Work("paid"), 1);
   ASSERT_EQ(counts.filtered, 1U);
@@ -223,9 +226,7 @@ TEST_F(SkippedBacklogTest, AYoungOneThatIsBeyondTheSizeStaysOnADiskThatIsTight) 
   options.retention_time = absl::Hours(72);
   options.retention_bytes = 4 * kSegment;
   StartWithOldBacklog();
-  (void)Drain("noise", "filler");
-  while (!IsShort(Status().log) && Send("noise", {std::string(kSegment / 4, 'x')}).ok())
-    scheduler.RunFor(absl::Seconds(2));
+  FillDiskUntilShort();
 
   EXPECT_EQ(Work("paid"), 1);
   ASSERT_TRUE(IsTight(Status().log));
