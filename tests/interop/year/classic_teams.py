@@ -1,6 +1,7 @@
 """Teams that use the classic Java client in other ways than with a push consumer of a clustering group."""
 
 import json
+import re
 import time
 
 import rocketmq
@@ -174,12 +175,28 @@ def move_with_backlog(team):
         steps.leave_counts_behind(team)
 
 
+def replay_across_change(team):
+    """The replay must warn that keys have moved. The team then resets the group once more, as the warning says."""
+    replay, said = ("group", "reset-offset", team.group, "--topic", team.topic, "--to", "earliest"), []
+
+    def queues():
+        return [one for one in team.site.ask("group", "describe", team.group)["queues"] if one["topic"] == team.topic]
+
+    steps.ask_for_older_messages(team, team.topic)
+    steps.in_a_rush(team, lambda: said.append(team.site.run(*replay)))
+    moved = re.search(r"--time (\S+)", said[0].stderr)
+    check(said[0].returncode == 0 and moved, f"the replay does not say how to restore the order: {said[0].stderr}")
+    ends = {one["queue"]: one["nextOffset"] for one in queues()}
+    team.wait(lambda: [f"the replay has not ended: {one}" for one in queues() if one["cursor"] < ends[one["queue"]]])
+    steps.reset(team, team.topic, "--time", moved[1])
+
+
 class SelectorTeam(ClassicTeam):
     """Its producer chooses a queue for each key, and its listeners are ordered."""
 
     name, traffic_kind, topic_type = "selector", SelectorTraffic, "normal"
     own_steps = (add_queues_with_backlog,)
-    usual_steps = (Team.roll_out, steps.scale_to_zero, steps.kill_leader, steps.reset_back)
+    usual_steps = (Team.roll_out, steps.scale_to_zero, steps.kill_leader, replay_across_change)
 
     def __init__(self, site, seed):
         super().__init__(site, seed, is_ordered=True)
