@@ -16,7 +16,7 @@ foreach(package IN ITEMS OpenSSL ZLIB CURL)
   find_package(${package} MODULE REQUIRED)
 endforeach()
 foreach(package IN ITEMS gRPC RocksDB zstd yaml-cpp hwy prometheus-cpp spdlog pugixml nlohmann_json simdjson CLI11 GTest benchmark)
-  find_package(${package} CONFIG REQUIRED)
+  find_package(${package} CONFIG REQUIRED NO_SYSTEM_ENVIRONMENT_PATH)  # A Python in PATH may have a zstd of its own.
 endforeach()
 foreach(package IN ITEMS libnghttp2 liblz4 libisal libsodium libpq)
   pkg_check_modules(${package} REQUIRED QUIET IMPORTED_TARGET ${package})
