@@ -74,6 +74,26 @@ def _(context):
     same(received(server, 4), sorted(waiting))
 
 
+@case("prune: applying the earlier file again brings its topics and groups back, and else says how to", gate=True)
+def _(context):
+    server = context.server()
+    text = "exact: true\ntopics: {t: {queues: 2}}\ngroups: {g: {from: latest}}\nsubscriptions: {g: {t: {}}}\n"
+    earlier = context.write("earlier.yaml", text)
+    empty = context.write("empty.yaml", "exact: true\ntopics: {}\ngroups: {}\n")
+    server.ctl("apply", earlier)
+    waiting = send(server, "waits", 2)
+    server.ctl("apply", empty, "--prune")
+
+    server.ctl("apply", earlier, "--prune")
+
+    same(received(server, 2), waiting)
+    waiting = send(server, "later", 2)
+    server.ctl("topic", "delete", "t", "--force")
+    warning = server.run_ctl("apply", earlier).stderr
+    server.ctl(*warning.split("`")[1].split()[1:])
+    same(received(server, 2), waiting)
+
+
 @case("undelete: what the retention has removed meanwhile counts as lost, and health says so", gate=True)
 def _(context):
     server = context.server(*QUICK)

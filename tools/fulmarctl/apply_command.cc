@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iostream>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -10,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "services/admin/definitions_file.h"
 #include "services/common/base/status.h"
+#include "services/common/encoding/shell_word.h"
 #include "services/common/options/yaml_text.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/readers.h"
@@ -247,6 +249,30 @@ absl::Status HandleExtras(Session& session, bool json, bool prune, WordsById ext
   return first.ok() ? first : absl::Status(first.code(), "not everything that the file lacks was deleted");
 }
 
+// Going back to an earlier file undoes its pruning, because a new topic or group would lack the waiting messages.
+// Without --prune, somebody may have deleted it in order to begin anew. Returns whether anything has come back.
+absl::StatusOr<bool> HandleDeleted(Session& session, bool json, bool prune, const DefinitionList& file, const WordsById& now) {
+  std::set<std::vector<std::string>> missing;
+  for (const Definition& one : file.all) {
+    if (one.id[0] != "subscription" && !now.contains(one.id)) missing.insert(one.id);
+  }
+  if (!file.is_exact || missing.empty()) return false;
+  FULMAR_ASSIGN_OR_RETURN(const auto kept, CallAdmin(session, &admin::v1::AdminService::Stub::ListDeleted, admin::v1::ListDeletedRequest()));
+  bool has_undeleted = false;
+  for (const admin::v1::Deleted& one : kept.deleted()) {  // the latest first
+    const std::string kind = one.is_group() ? "group" : "topic", id = absl::StrCat(one.id());
+    if (!one.has_kept_until() || missing.erase({kind, one.name()}) == 0) continue;
+    if (prune) {
+      FULMAR_RETURN_IF_ERROR(RunWords(session, json, {kind, "undelete", "--id", id, "--", one.name()}));
+      has_undeleted = true;
+    } else {
+      std::cerr << "warning: " << kind << " " << one.name() << " begins anew. To get the deleted one back with its waiting messages, run `fulmarctl " << kind
+                << " undelete " << common::ShellWord(one.name()) << " --id " << id << " --replace`\n";
+    }
+  }
+  return has_undeleted;
+}
+
 // The whole file is read before anything is changed.
 absl::Status Apply(Session& session, const ApplyArguments& arguments, bool json) {
   FULMAR_ASSIGN_OR_RETURN(const YAML::Node root, ReadYamlFile(arguments.path));
@@ -254,6 +280,10 @@ absl::Status Apply(Session& session, const ApplyArguments& arguments, bool json)
   if (arguments.prune && (!file.is_exact || !root["topics"] || !root["groups"]))
     return absl::InvalidArgumentError(absl::StrCat("--prune needs a whole export, with 'exact: true', topics and groups; ", arguments.path, " is none"));
   FULMAR_ASSIGN_OR_RETURN(WordsById extras, file.is_exact ? DefinitionsNow(session, file) : WordsById());
+  FULMAR_ASSIGN_OR_RETURN(const bool has_undeleted, HandleDeleted(session, json, arguments.prune, file, extras));
+  if (has_undeleted) {
+    FULMAR_ASSIGN_OR_RETURN(extras, DefinitionsNow(session, file));
+  }
   Applied applied;
   for (const auto& [name, id, words] : file.all) {
     ++applied.all;
@@ -281,7 +311,7 @@ void AddApplyCommand(CLI::App& app, Invocation& invocation) {
   apply->add_option("FILE", arguments.path, "YAML: {topics: {orders: {type: normal, queues: 8}}, groups: {billing: {max-attempts: 5}}, subscriptions: {billing: {orders: {}}}}; the keys are the options of create")
       ->required()
       ->check(CLI::ExistingFile);
-  apply->add_flag("--prune", arguments.prune, "With an export: also delete the topics, groups and subscriptions that it lacks, with their messages and progress. Subscriptions that clients have made stay, unless their group or topic goes");
+  apply->add_flag("--prune", arguments.prune, "With an export: also delete the topics, groups and subscriptions that it lacks, with their messages and progress. Subscriptions that clients have made stay, unless their group or topic goes. Deleted topics and groups that it names come back");
 
   CLI::App* write = app.add_subcommand("export", "Print all topics, groups and subscriptions as a file for apply");
   write->add_flag("--without-shards", Runs(*write, invocation, Export), "Leave out the shards of the topics, for a cluster whose shards have other names");
