@@ -5,13 +5,13 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "services/broker/api/client_times.h"
+#include "services/common/encoding/shell_word.h"
 
 namespace fulmar::insight {
 namespace {
@@ -38,22 +38,13 @@ bool Explains(const v1::Finding& cause, const v1::Finding& other) {
          !absl::c_linear_search(kOwnCauses, other.code());
 }
 
-// Names may contain `|`, and the id of a client anything.
-std::string ShellWord(const std::string& text) {
-  const auto is_plain = [](char one) {
-    return absl::ascii_isalnum(static_cast<unsigned char>(one)) || absl::StrContains("_-.:/@%", one);
-  };
-  if (std::ranges::all_of(text, is_plain)) return text;
-  return absl::StrCat("'", absl::StrReplaceAll(text, {{"'", R"('\'')"}}), "'");
-}
-
 // What stands between backticks is a command, which must work when it is pasted into a shell.
 std::string Filled(std::string_view text, const Arguments& arguments) {
   std::vector<std::string> parts = absl::StrSplit(text, '`');
   for (size_t i = 0; i < parts.size(); ++i) {
     Arguments placeholders;
     for (const auto& [name, value] : arguments)
-      placeholders[absl::StrCat("{", name, "}")] = i % 2 == 0 ? value : ShellWord(value);
+      placeholders[absl::StrCat("{", name, "}")] = i % 2 == 0 ? value : common::ShellWord(value);
     parts[i] = absl::StrReplaceAll(parts[i], placeholders);
   }
   return absl::StrJoin(parts, "`");

@@ -99,6 +99,12 @@ constexpr Cause kBacklogOverdue{
     "Start or add consumers; `fulmarctl group why {group}` says what holds it up. If nobody needs the subscription, "
     "let its messages go: "
     "`fulmarctl subscription delete {group} {topic}`."};
+constexpr Cause kAbsentConsumerOverdue{
+    "absent_consumer_overdue", v1::Finding::DEGRADED,
+    "{group} keeps {size} of {topic} beyond the retention, because some of these messages wait for a consumer that is "
+    "gone. They are {messages} in all.",
+    "Start that consumer again. If it is gone for good, let its messages go: "
+    "`fulmarctl subscription update {group} {topic} --from-members`."};
 constexpr Cause kRetriesOverdue{
     "retries_overdue", v1::Finding::DEGRADED,
     "Retries of {group} stay beyond the retention, because it has not finished the oldest of them. They take {size}.",
@@ -134,7 +140,8 @@ const Cause* CauseOfLoss(v1::Loss::Kind kind) {
 
 const Cause& CauseOfOverdue(const broker::OverdueBacklog& backlog) {
   if (backlog.topic == index::DeadLetterTopicOf(backlog.group)) return kDeadLettersOverdue;
-  return backlog.topic.starts_with(index::kRetryPrefix) ? kRetriesOverdue : kBacklogOverdue;
+  if (backlog.topic.starts_with(index::kRetryPrefix)) return kRetriesOverdue;
+  return backlog.awaits_absent_consumer ? kAbsentConsumerOverdue : kBacklogOverdue;
 }
 
 v1::Finding OfMessages(const Cause& cause, const Arguments& arguments) {
@@ -237,7 +244,8 @@ void AddOverdueBacklogs(const v1::GetClusterStatusResponse& status, Findings& pr
   for (const v1::ShardStatus& shard : status.shards()) {
     for (const v1::OverdueBacklog& one : shard.overdue_backlogs()) {
       broker::OverdueBacklog& sum = sums[{one.group(), one.topic()}];
-      sum = {one.group(), one.topic(), sum.messages + one.messages(), sum.bytes + one.bytes()};
+      sum = {one.group(), one.topic(), sum.messages + one.messages(), sum.bytes + one.bytes(),
+             sum.awaits_absent_consumer || one.awaits_absent_consumer()};
     }
   }
   std::vector<broker::OverdueBacklog> backlogs;

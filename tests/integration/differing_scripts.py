@@ -86,6 +86,24 @@ def _(context):
             until(lambda: own() == ["b1"], SECONDS, "the script gets what was skipped")
 
 
+@case("scripts: any other that may miss skipped messages is told, and gets them after the warning's command", gate=True)
+def _(context):
+    kinds = (("a", []), ("a", ["--tag", "b"]), ("a", ["--ack", "--sql", "TAGS = 'b'"]), (None, ["--ack", "--tag", "b"]))
+    for member, options in kinds:
+        server = group_on(context)
+        store_tagged(server, "b1", "a1")
+        receive = ("--output", "json", "receive", "t", "--group", "g", "--wait", "1s")
+        with script(server, *(["--tag", member] if member else ["--sql", "TAGS = 'a'"]), "--exec", "true"):
+            await_lag(server, 0)
+            same(server.run_ctl(*receive, *(["--tag", "a"] if member else ["--sql", "TAGS = 'a'"])).stderr, "")
+
+            warning = server.run_ctl(*receive, *options).stderr
+            server.ctl(*shlex.split(warning.split("`")[1])[1:])
+
+            with script(server, "--tag", "b") as own:
+                until(lambda own=own: own() == ["b1"], SECONDS, f"{options} gets what was skipped")
+
+
 @case("scripts: the second one can have an SQL filter")
 def _(context):
     check_second_gets_its_own(group_on(context), ("--sql", "TAGS = 'b'"))

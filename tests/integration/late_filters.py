@@ -8,8 +8,9 @@ from classic_client import Client
 from classic_consumer import Consumer, Member
 from classic_groups import fill, offsets, topic_with
 from differing_members import store_tagged
+from differing_scripts import script
 from harness import case, same, until
-from kept_messages import LARGE, first_offset
+from kept_messages import LARGE, QUICK, first_offset, outlive_retention
 from message_client import HTTP, Caller, handles, http_of, texts
 from shards import Shards
 from subscriptions import filters
@@ -149,6 +150,39 @@ def _(context):
 
     [problem] = until(lambda: problems(server, "filter_missed_removed"), SECONDS, "health names them")
     same(problem["arguments"], {"group": "g", "topic": "t", "messages": "3"})
+
+
+def check_absent_worker_is_named(server, lag_meanwhile):
+    """The subscription has the filter of a worker for the tag `r`, which does not run."""
+    with script(server, "--tag", "p", "--exec", "true"):
+        store_tagged(server, "r1", "p1")
+        until(lambda: lag(server) == lag_meanwhile, 10 * SECONDS, "the other worker has done what it can")
+        outlive_retention(server)
+
+        [problem] = until(lambda: problems(server, "absent_consumer_overdue"), SECONDS, "health names the group")
+        same(first_offset(server, "t"), 0)
+        server.ctl(*re.search("`fulmarctl (.*)`", problem["remedy"])[1].split())
+
+        until(lambda: lag(server) == 0 and not problems(server, "absent_consumer_overdue"), SECONDS, "that ends")
+
+
+@case("late filters: health names a declared tag that no worker has, with the command that ends it", gate=True)
+def _(context):
+    server = context.server(*QUICK)
+    server.ctl("topic", "create", "t", "--queues", 1)
+    server.ctl("group", "create", "g")
+    server.ctl("subscription", "create", "g", "t", "--tag", "p || r")
+
+    check_absent_worker_is_named(server, lag_meanwhile=1)
+
+
+@case("late filters: health names a worker whose filter has ended, with the command that gives it up")
+def _(context):
+    server = context.server(*QUICK)
+    server.ctl("topic", "create", "t", "--queues", 1)
+    server.ctl("receive", "t", "--group", "g", "--tag", "r", "--wait", "1s", "--exec", "true")
+
+    check_absent_worker_is_named(server, lag_meanwhile=0)
 
 
 @case("late filters: after a restart, Go's push consumer gets nothing that its SQL filter refuses", gate=True)

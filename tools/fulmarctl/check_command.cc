@@ -83,10 +83,10 @@ absl::Status ReceiveIt(Session& session, const v2::MessageQueue& queue, const st
     request.mutable_filter_expression()->set_expression("*");
     request.set_batch_size(32);
     request.mutable_invisible_duration()->set_seconds(30);
-    const auto messages = ReceiveFrom(session, std::move(request), queue, absl::Seconds(1));
-    if (!messages.ok()) return messages.status();
+    const auto received = ReceiveFrom(session, std::move(request), queue, absl::Seconds(1));
+    if (!received.ok()) return received.status();
     bool found = false;
-    for (const v2::Message& message : *messages) {
+    for (const v2::Message& message : received->messages) {
       if (absl::Status acked = AcknowledgeAt(session, queue, session.Name(kName), {&message, 1}); !acked.ok()) return acked;
       found = found || message.system_properties().message_id() == id;
     }

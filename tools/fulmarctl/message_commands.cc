@@ -178,9 +178,8 @@ void Print(const v2::Message& message, bool json) {
             << ContentText(message) << std::flush;
 }
 
-// One poll of one broker; the messages it gave.
-absl::StatusOr<std::vector<v2::Message>> Poll(Session& session, const ReceiveArguments& arguments, const v2::MessageQueue& queue,
-                                              int want, absl::Duration wait) {
+// One poll of one broker.
+absl::StatusOr<Received> Poll(Session& session, const ReceiveArguments& arguments, const v2::MessageQueue& queue, int want, absl::Duration wait) {
   v2::ReceiveMessageRequest request;
   *request.mutable_group() = session.Name(arguments.group);
   request.mutable_filter_expression()->set_type(arguments.sql.empty() ? v2::TAG : v2::SQL);
@@ -235,7 +234,7 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
   // Several brokers share the waiting time, so that a message on any of them is met soon.
   const absl::Duration each = std::max(wait / static_cast<int64_t>(brokers->size()), absl::Milliseconds(1));
   int received = 0;
-  bool is_waiting = false;
+  bool is_waiting = false, has_warned = false;
   // With --follow, a full quota or a server that is away or fails is a reason to wait. What was not acknowledged comes again.
   const auto unless_passing = [&](const absl::Status& status) {
     if (!arguments.follow || !(MayPass(status) || absl::IsResourceExhausted(status) || absl::IsInternal(status))) return status;
@@ -248,16 +247,18 @@ absl::Status Receive(Session& session, const ReceiveArguments& arguments, bool j
   for (size_t turn = 0;; ++turn) {
     const v2::MessageQueue queue = (*brokers)[turn % brokers->size()];
     const int want = arguments.follow ? 32 : std::min(arguments.max - received, 32);
-    absl::StatusOr<std::vector<v2::Message>> messages = Poll(session, arguments, queue, want, arguments.follow ? std::max(each, absl::Seconds(1)) : each);
-    FULMAR_RETURN_IF_ERROR(unless_passing(messages.status()));
-    if (!messages.ok()) continue;
-    for (const v2::Message& message : *messages) Print(message, json);
+    const absl::StatusOr<Received> polled = Poll(session, arguments, queue, want, arguments.follow ? std::max(each, absl::Seconds(1)) : each);
+    FULMAR_RETURN_IF_ERROR(unless_passing(polled.status()));
+    if (!polled.ok()) continue;
+    const auto& [messages, what_is_missed] = *polled;
+    if (!what_is_missed.empty() && !std::exchange(has_warned, true)) std::cerr << "warning: " << what_is_missed << "\n";
+    for (const v2::Message& message : messages) Print(message, json);
     FULMAR_RETURN_IF_ERROR(FlushOutput());
-    received += static_cast<int>(messages->size());
-    if (arguments.ack && !messages->empty()) FULMAR_RETURN_IF_ERROR(unless_passing(AcknowledgeAt(session, queue, session.Name(arguments.group), *messages)));
-    if (arguments.follow && messages->empty()) FULMAR_RETURN_IF_ERROR(unless_passing(sync_channels(v2::COMPLETE_ADD)));  // They end if the output blocks for long.
+    received += static_cast<int>(messages.size());
+    if (arguments.ack && !messages.empty()) FULMAR_RETURN_IF_ERROR(unless_passing(AcknowledgeAt(session, queue, session.Name(arguments.group), messages)));
+    if (arguments.follow && messages.empty()) FULMAR_RETURN_IF_ERROR(unless_passing(sync_channels(v2::COMPLETE_ADD)));  // They end if the output blocks for long.
     if (arguments.follow) continue;  // until the user interrupts
-    if (received >= arguments.max || (messages->empty() && absl::Now() >= until)) break;
+    if (received >= arguments.max || (messages.empty() && absl::Now() >= until)) break;
   }
   if (received == 0 && !json) std::cerr << "nothing there (waited " << arguments.wait << ")\n";
   return absl::OkStatus();
@@ -309,7 +310,7 @@ void AddMessageCommands(CLI::App& app, Invocation& invocation) {
   });
 
   auto receive_arguments = std::make_shared<ReceiveArguments>();
-  CLI::App* receive = app.add_subcommand("receive", "Receive messages of a consumer group. Except with --exec, what --tag or --sql leaves out stays for the group's own consumers");
+  CLI::App* receive = app.add_subcommand("receive", "Receive messages of a consumer group. Except with --exec, it chooses among what the group's filters take, and the rest stays for the group's own consumers");
   receive->add_option("TOPIC", receive_arguments->topic, "The topic's name")->required();
   receive->add_option("--group", receive_arguments->group, "The consumer group")->required();
   receive->add_option("--channel", receive_arguments->channels, "Subscribe to this channel of a lite topic (may be repeated). In an exclusive group, its subscriber loses it")

@@ -3,6 +3,8 @@
 #include <set>
 #include <utility>
 
+#include "services/client/base/status_fields.h"
+
 namespace fulmar::ctl {
 namespace {
 
@@ -85,13 +87,15 @@ absl::StatusOr<std::vector<v2::MessageQueue>> BrokersFromAnyEndpoint(Session& se
   return brokers;
 }
 
-absl::StatusOr<std::vector<v2::Message>> ReceiveFrom(Session& session, v2::ReceiveMessageRequest request,
-                                                     const v2::MessageQueue& queue, absl::Duration wait) {
+absl::StatusOr<Received> ReceiveFrom(Session& session, v2::ReceiveMessageRequest request, const v2::MessageQueue& queue,
+                                     absl::Duration wait) {
   *request.mutable_message_queue() = queue;
   absl::StatusOr<library::FetchedV2> answer = Await<library::FetchedV2>(
       session, [&](const auto& done) { library::ReceiveV2(session.rpc(), std::move(request), ToClient(wait), done); });
   if (!answer.ok()) return answer.status();
-  return std::move(answer->messages);
+  const bool misses_some =
+      library::StatusFields::Of(library::StatusOf(answer->status, "")).reason == Reason::kSkippedByGroup;
+  return Received{std::move(answer->messages), misses_some ? answer->status.message() : ""};
 }
 
 absl::Status AcknowledgeAt(Session& session, const v2::MessageQueue& queue, const v2::Resource& group,

@@ -33,9 +33,13 @@ using client::internal::AddressOf;
 absl::StatusOr<std::vector<v2::MessageQueue>> BrokersOf(Session& session, const v2::Resource& topic);
 // The same from the first of the user's endpoints that has a route now.
 absl::StatusOr<std::vector<v2::MessageQueue>> BrokersFromAnyEndpoint(Session& session, const v2::Resource& topic);
-// `request` says everything but `queue` and `wait`. None: nothing came in time.
-absl::StatusOr<std::vector<v2::Message>> ReceiveFrom(Session& session, v2::ReceiveMessageRequest request,
-                                                     const v2::MessageQueue& queue, absl::Duration wait);
+struct Received {
+  std::vector<v2::Message> messages;  // None: nothing came in time.
+  std::string what_is_missed;         // Then the group may have skipped messages that the request asks for.
+};
+// `request` says everything but `queue` and `wait`.
+absl::StatusOr<Received> ReceiveFrom(Session& session, v2::ReceiveMessageRequest request, const v2::MessageQueue& queue,
+                                     absl::Duration wait);
 absl::Status AcknowledgeAt(Session& session, const v2::MessageQueue& queue, const v2::Resource& group,
                            std::span<const v2::Message> messages);
 absl::Status Acknowledge(Session& session, const std::string& address, const v2::AckMessageRequest& request);

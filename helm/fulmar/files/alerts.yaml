@@ -197,7 +197,8 @@ groups:
           description: >-
             The messages stay until the group has finished them, and the topic refuses sends before they fill the disk. Start or add consumers.
             If nobody needs the messages, run `fulmarctl subscription delete {{ $labels.group }} {{ $labels.topic }}`, or for dead letters
-            `fulmarctl dlq dismiss {{ $labels.group }}`. See docs/on-call.md#a-group-keeps-old-messages.
+            `fulmarctl dlq dismiss {{ $labels.group }}`. If only one of its consumers is gone for good, run
+            `fulmarctl subscription update {{ $labels.group }} {{ $labels.topic }} --from-members` instead. See docs/on-call.md#a-group-keeps-old-messages.
       - alert: FulmarFileRefused
         expr: fulmar_security_file_refused == 1
         for: 2m

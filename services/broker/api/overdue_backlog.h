@@ -10,6 +10,7 @@ namespace fulmar::broker {
 struct OverdueBacklog {
   std::string group, topic;
   uint64_t messages = 0, bytes = 0;
+  bool awaits_absent_consumer = false;  // They wait for a filter or a channel's subscriber that is gone.
 };
 
 }  // namespace fulmar::broker

@@ -197,12 +197,11 @@ void Delivery::OnDeadline(WaitingReceive& receive) {
   if (receive.reading) return;  // its messages are taken: they come with the last body
   // One that does not want to wait still gets to see the whole queue: the pass that ends its looking answers it.
   if (receive.scanning && receive.command.wait <= absl::ZeroDuration()) return;
-  if (Subscription* subscription = consumers_.Find(receive.subscription); subscription != nullptr) {
-    subscription->waiting.Remove(receive.id);
-  }
+  Subscription* const subscription = consumers_.Find(receive.subscription);
+  if (subscription != nullptr) subscription->waiting.Remove(receive.id);
   const std::unique_ptr<WaitingReceive> over = parked_.Remove(receive.id);
   Release(*over);
-  std::move(over->done)(errors::MessageNotFound("no new message"));
+  std::move(over->done)(WhyNothingCame(subscription, over->command));
 }
 
 void Delivery::Cancel(ReceiveId id) { EndAll({id}, absl::CancelledError("the call has ended")); }

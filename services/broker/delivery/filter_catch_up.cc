@@ -110,6 +110,7 @@ FilterCatchUp::Step FilterCatchUp::ReviewSome(SubscribedQueue& queue) {
   std::optional<SkippedMessages::Review> review = queue.skipped.NextReview(takers, now);
   if (!review) {
     if (queue.skipped.ReviewRemoved(takers, now)) changes_.ChangedInBackground(queue);
+    if (queue.skipped.ForgetReturned(takers)) changes_.ChangedInBackground(queue);
     return Step::kQueueIsDone;
   }
 

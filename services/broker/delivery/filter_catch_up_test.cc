@@ -424,7 +424,8 @@ TEST(SkippedMessagesTest, ANewFilterLearnsOnceHowManyOfItsMessagesWereRemoved) {
   takers.Add(MembersWorld::By("", "paid").filter, 0);
   SkippedMessages skipped;
   for (int64_t offset = 0; offset < 30; ++offset)
-    skipped.Note({.offset = offset, .tag_hash = TagHash(offset % 3 == 0 ? "refund" : "other")}, takers, nullptr, now);
+    skipped.Note({.offset = offset, .message = {.tag_hash = TagHash(offset % 3 == 0 ? "refund" : "other")}}, takers,
+                 nullptr, now);
   skipped.ForgetBelow(30);
   skipped = SkippedMessages::Decode(skipped.Encode());
   const auto removed_for = [&](FilterKind kind, const std::string& expression, absl::Duration later) {
@@ -444,7 +445,7 @@ TEST(SkippedMessagesTest, ManyTagsShareOneCountThatIsNeverTooLow) {
   Takers takers;
   SkippedMessages skipped;
   for (int64_t offset = 0; offset < 1000; ++offset)
-    skipped.Note({.offset = offset, .tag_hash = TagHash(absl::StrCat("t", offset))}, takers, nullptr, {});
+    skipped.Note({.offset = offset, .message = {.tag_hash = TagHash(absl::StrCat("t", offset))}}, takers, nullptr, {});
   skipped.ForgetBelow(1000);
   takers.Add(MembersWorld::By("", "t999").filter, 0);
 
@@ -458,8 +459,10 @@ TEST(SkippedMessagesTest, BytesThatAreCutOffGiveNoSpans) {
   Takers takers;
   takers.Add(MembersWorld::By("", "a").filter, 0);
   SkippedMessages skipped;
+  skipped.NoteEnded(Filter(), absl::UnixEpoch());
   for (const int64_t offset : {5, 7})
-    skipped.Note({.offset = offset, .tag_hash = 3, .was_overdue = true}, takers, nullptr, absl::UnixEpoch());
+    skipped.Note({.offset = offset, .message = {.tag_hash = 3}, .was_overdue = true}, takers, nullptr,
+                 absl::UnixEpoch());
   skipped.ForgetBelow(6);
   skipped.AddMissed(7, absl::UnixEpoch(), absl::UnixEpoch());
   const std::string bytes = skipped.Encode();

@@ -11,6 +11,7 @@
 #include "services/common/base/error_fields.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status_fields.h"
+#include "services/common/encoding/shell_word.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::broker {
@@ -59,25 +60,39 @@ absl::Status RefuseFilter(const Subscription& subscription, std::string_view cli
   return WithReason(why, Reason::kTooManyFilters);
 }
 
-// A script's filter does not become one of the subscription's, since a single run would then hold up the members. So a
-// script that consumes a tag which the group skips is refused. Of SQL filters, nobody can tell.
-absl::Status CheckTagsOfScript(Subscription& subscription, const ReceiveCommand& command) {
-  if (command.client.guest != ClientRef::Guest::kConsumes || !SharesMessages(subscription)) return absl::OkStatus();
-  if (subscription.takers.heard() == 0 || command.filter.kind() == FilterKind::kSql) return absl::OkStatus();
-  std::optional<Filter> skipped = command.filter;
-  std::vector<std::string> tags;
+// Says that the group skips messages that a guest asks for, with the command that adds its filter to the group's.
+std::string WhatGuestMisses(Subscription& subscription, const Filter& own) {
+  std::vector<Filter> filters;
   for (const Takers::Taker& taker : subscription.takers.all()) {
-    if (!taker.IsOfGroup()) continue;
-    skipped = skipped->Beyond(taker.filter);
-    if (!skipped || taker.filter.kind() == FilterKind::kSql) return absl::OkStatus();
-    tags.push_back(taker.filter.ToString());
+    if (taker.IsOfGroup() && !std::ranges::contains(filters, taker.filter)) filters.push_back(taker.filter);
   }
-  return errors::PreconditionFailed(
-      absl::StrCat("group '", subscription.group_name(), "' skips the messages of topic '", subscription.topic_name(),
-                   "' with the tags '", skipped->ToString(),
-                   "', so this command would miss them. Give it a group of its own, or run ",
-                   "`fulmarctl subscription update '", subscription.group_name(), "' '", subscription.topic_name(),
-                   "' --tag '", absl::StrJoin(tags, " || "), " || ", skipped->ToString(), "'`"));
+  filters.push_back(own);
+  if (own.takes_all()) filters = {own};
+  std::vector<std::string> tags, conditions;
+  for (const Filter& filter : filters)
+    (filter.kind() == FilterKind::kSql ? conditions : tags).push_back(filter.ToString());
+  std::string command = absl::StrCat("fulmarctl subscription update ", common::ShellWord(subscription.group_name()),
+                                     " ", common::ShellWord(subscription.topic_name()));
+  if (!tags.empty()) absl::StrAppend(&command, " --tag ", common::ShellWord(absl::StrJoin(tags, " || ")));
+  if (!conditions.empty())
+    absl::StrAppend(&command, " --sql ",
+                    common::ShellWord(absl::StrCat("(", absl::StrJoin(conditions, ") OR ("), ")")));
+  return absl::StrCat("group '", subscription.group_name(), "' skips the messages of topic '",
+                      subscription.topic_name(), "' that none of its filters takes, and this command does not get ",
+                      "those. If it needs them, give it a group of its own, or run `", command, "`");
+}
+
+bool AsksBeyondGroup(const Subscription& subscription, const ReceiveCommand& command) {
+  return command.client.guest != ClientRef::Guest::kNo && SharesMessages(subscription) &&
+         subscription.takers.heard() > 0 && subscription.takers.Beyond(command.filter);
+}
+
+// Only tags show for certain that the script would miss messages.
+absl::Status CheckTagsOfScript(Subscription& subscription, const ReceiveCommand& command) {
+  if (command.client.guest != ClientRef::Guest::kConsumes || !AsksBeyondGroup(subscription, command) ||
+      command.filter.kind() == FilterKind::kSql || subscription.takers.HasSqlFilter())
+    return absl::OkStatus();
+  return errors::PreconditionFailed(WhatGuestMisses(subscription, command.filter));
 }
 
 // Who has entered a filter into the stored subscription.
@@ -120,6 +135,14 @@ absl::Status AwaitFilterOfHeartbeat(std::string_view group) {
       absl::StrCat("this member of group '", group, "' may have an SQL filter, which comes with its next heartbeat"));
   wait.SetPayload(kReasonFieldOfClassic, absl::Cord("routine"));  // it ends by itself, so it counts as no refusal
   return wait;
+}
+
+absl::Status WhyNothingCame(Subscription* subscription, const ReceiveCommand& command) {
+  const auto has_skipped = [](const auto& queue) { return queue->skipped.has_skipped(); };
+  if (subscription == nullptr || !AsksBeyondGroup(*subscription, command) ||
+      std::ranges::none_of(subscription->queues(), has_skipped))
+    return errors::MessageNotFound("no new message");
+  return WithReason(errors::MessageNotFound(WhatGuestMisses(*subscription, command.filter)), Reason::kSkippedByGroup);
 }
 
 // ---- who comes
@@ -415,9 +438,9 @@ void GroupFilters::EndUnused(Subscription& subscription) {
   if (ended.empty()) return;
   for (const Takers::Taker& taker : ended) {
     if (!taker.IsOfGroup() || subscription.takers.heard() == 0) continue;
-    const std::vector<Takers::Taker>& others = subscription.takers.all();
-    const auto is_same = [&](const Takers::Taker& other) { return other.IsOfGroup() && other.filter == taker.filter; };
-    if (std::any_of(others.begin(), others.end(), is_same)) continue;
+    const std::optional<Filter> rest = subscription.takers.Beyond(taker.filter);
+    if (!rest) continue;
+    if (!taker.is_revoked) AwaitReturn(subscription, *rest);
     FULMAR_LOG(kInfo, "filter_ended",
                {{"topic", subscription.topic_name()},
                 {"group", subscription.group_name()},
@@ -429,6 +452,13 @@ void GroupFilters::EndUnused(Subscription& subscription) {
   // After a change of leader, this comes to all groups at once.
   if (SubscribedQueue* const first = was_written ? KeeperOfFilters(subscription) : nullptr)
     changes_.ChangedInBackground(*first);
+}
+
+void GroupFilters::AwaitReturn(Subscription& subscription, const Filter& filter) {
+  for (const auto& queue : consumers_.AllQueuesOf(subscription)) {
+    queue->skipped.NoteEnded(filter, context_.env.clock.Now());
+    if (queue->writes.is_worth_keeping()) changes_.ChangedInBackground(*queue);
+  }
 }
 
 bool GroupFilters::HasSilentClient(Subscription& subscription, const Takers::Taker* taker) const {

@@ -38,6 +38,10 @@ inline const Filter* KnownFilterOf(const PullCommand& pull) {
 // not say that they have such a filter.
 absl::Status AwaitFilterOfHeartbeat(std::string_view group);
 
+// Returns the answer to a receive that has found no message. A guest's filter does not become one of the group's, since
+// a single run would then hold up the members. So a guest is told if the group has skipped what it may ask for.
+absl::Status WhyNothingCame(Subscription* subscription, const ReceiveCommand& command);
+
 // Decides which filters of a group count (Takers). A filter counts while a member has it, however long that member does
 // not ask for messages. Afterwards, it counts until other members have run for ShardOptions::filter_memory in all, or
 // until an operator sets the filters. Only that ends the filter of a caller without a session. Those that an operator
@@ -119,6 +123,8 @@ class GroupFilters {
   void AddPromised(Subscription& subscription, const Promise& promise, const Filter& filter);
   void AddAnnounced(Subscription& subscription, const GroupMember& member, const GroupMember::Topic& topic);
   void EndUnused(Subscription& subscription);
+  // The members of this filter have stayed away, so the retention spares its messages for a day.
+  void AwaitReturn(Subscription& subscription, const Filter& filter);
   // A client of the group has not asked this leader for messages of the topic. `taker` may be its filter.
   bool HasSilentClient(Subscription& subscription, const Takers::Taker* taker = nullptr) const;
   // A taker has come, or those in `ended` have gone.

@@ -159,7 +159,7 @@ TEST_F(LastingFiltersTest, AScriptIsRefusedUntilTheGroupKeepsItsMessages) {
   scheduler.RunFor(absl::Hours(1));
 
   EXPECT_THAT(std::string(Receive("t", "g", script).status().message()),
-              testing::HasSubstr("subscription update 'g' 't' --tag 'p || r'"));
+              testing::HasSubstr("subscription update g t --tag 'p || r'"));
   EXPECT_EQ(Row().lag, 0);
 
   SetFilters({"p || r"});

@@ -207,12 +207,12 @@ absl::StatusOr<std::vector<index::QueueEntry>> Pulls::Choose(Waiting& pull, cons
     // Receivers or the mirror have ended some messages after the first open one.
     if (own != nullptr && (entry.offset >= own->progress.cursor() ? own->progress.Done(entry.offset) : own->loan.IsInLeap(entry.offset))) continue;
     if (!command.archives && ExpiredByTopic(topic, entry.store_time_ms, wall_ms)) {
-      PassOver(command, own, entry.offset, entry.tag_hash, Why::kExpired);
+      PassOver(command, own, entry.offset, {.tag_hash = entry.tag_hash}, Why::kExpired);
     } else if (may_stop && !command.filter.takes_all() && MustStop(command, *own, entry.offset, {.tag_hash = entry.tag_hash})) {
       chosen.push_back(entry);  // only the whole message tells
       break;
     } else if (!command.filter.takes_all() && !command.filter.MayMatch(entry.tag_hash) && (!may_stop || chosen.empty())) {
-      PassOver(command, own, entry.offset, entry.tag_hash, Why::kFiltered);
+      PassOver(command, own, entry.offset, {.tag_hash = entry.tag_hash}, Why::kFiltered);
     } else {
       chosen.push_back(entry);
       if (command.archives) pull.missing_before.push_back(pull.missing);
@@ -225,14 +225,14 @@ absl::StatusOr<std::vector<index::QueueEntry>> Pulls::Choose(Waiting& pull, cons
   return chosen;
 }
 
-void Pulls::PassOver(const PullCommand& pull, SubscribedQueue* own, int64_t offset, uint32_t tag_hash, Why why) {
+void Pulls::PassOver(const PullCommand& pull, SubscribedQueue* own, int64_t offset, const Takers::Message& message, Why why) {
   if (own == nullptr || offset < own->progress.cursor()) return;
   const Subscription& subscription = own->subscription;
   const bool filtered = why == Why::kFiltered;
   if (!filtered && own->progress.Done(offset)) return;  // such as a retry that has ended with its subscription
   own->progress.NotePassedOver(offset, filtered ? index::Outcome::kFiltered : index::Outcome::kExpired);
   if (filtered && SharesMessages(subscription)) {
-    own->NoteSkipped(offset, tag_hash, KnownFilterOf(pull), context_.env.clock.Now());
+    own->NoteSkipped(offset, message, KnownFilterOf(pull), context_.env.clock.Now());
     progress_.MarkInBackground(*own);  // the member may save its offset only at the next leader
   }
   context_.trace.Add(filtered ? TraceKind::kFiltered : TraceKind::kExpired, own->queue.id, offset, 0, subscription.group_name(), subscription.client_id());
@@ -275,21 +275,21 @@ void Pulls::Finish(uint64_t id) {
       if (good.empty()) return ReadAfterNote(id, *end);
       break;
     }
-    if (may_stop && MustStop(pull.command, *own, delivered.offset, {.tag_hash = message->tag_hash, .view = &*message}) && !end) {
+    const Takers::Message seen{.tag_hash = message->tag_hash, .view = &*message};
+    if (may_stop && MustStop(pull.command, *own, delivered.offset, seen) && !end) {
       pull.next = delivered.offset;
       pull.stopped = true;
       break;
     }
     if (!pull.command.filter.takes_all() && !pull.command.filter.Matches(*message)) {
-      PassOver(pull.command, own, delivered.offset, message->tag_hash, Why::kFiltered);
+      PassOver(pull.command, own, delivered.offset, seen, Why::kFiltered);
     } else if (!pull.command.archives && end && end->outcome == index::Outcome::kSkipped) {
       if (own != nullptr && !own->progress.Done(delivered.offset)) own->progress.NotePassedOver(delivered.offset, index::Outcome::kSkipped);
     } else if (!pull.command.archives && end) {
-      PassOver(pull.command, own, delivered.offset, message->tag_hash, Why::kExpired);
-    } else if (KnownFilterOf(pull.command) == nullptr && own != nullptr &&
-               own->subscription.takers.AllRefuse({.tag_hash = message->tag_hash, .view = &*message})) {
+      PassOver(pull.command, own, delivered.offset, seen, Why::kExpired);
+    } else if (KnownFilterOf(pull.command) == nullptr && own != nullptr && own->subscription.takers.AllRefuse(seen)) {
       // The client looks at the tags itself. It still gets the message, in case it has a filter that nobody has heard of yet.
-      PassOver(pull.command, own, delivered.offset, message->tag_hash, Why::kFiltered);
+      PassOver(pull.command, own, delivered.offset, seen, Why::kFiltered);
       pull.unwanted.push_back(delivered.offset);
       good.push_back(std::move(delivered));
     } else {

@@ -88,7 +88,7 @@ class Pulls {
   absl::StatusOr<std::vector<index::QueueEntry>> Choose(Waiting& pull, const Queue& queue, SubscribedQueue* own);
   // Counts a message that the group does not get, as a receive would. `own` may be null.
   enum class Why { kExpired, kFiltered };
-  void PassOver(const PullCommand& pull, SubscribedQueue* own, int64_t offset, uint32_t tag_hash, Why why);
+  void PassOver(const PullCommand& pull, SubscribedQueue* own, int64_t offset, const Takers::Message& message, Why why);
   void Finish(uint64_t id);
   void ReadAfterNote(uint64_t id, const EarlyEnd& end);
   // The message at `pull.next` is for other members. The client's offset must not pass it.

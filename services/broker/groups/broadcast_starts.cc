@@ -83,6 +83,7 @@ absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic,
   const uint32_t topic_id = topic.definition.topic_id;
   FULMAR_ASSIGN_OR_RETURN(BroadcastInstances::Instance* const instance,
                           instances_.Enter(name, client.client_id, context_.NowMs()));
+  instance->has_no_session = client.has_no_session;
   const bool is_known = consumers_.Find(name, topic_id, instance->id) != nullptr;
   Subscription& own = consumers_.Ensure(group, topic, instance, when);
   own.succession->NoteReturn();

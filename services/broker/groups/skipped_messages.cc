@@ -10,10 +10,11 @@
 // count varint, per filter: kind u8 (0 a free place, 1 tags, 2 SQL), and unless it is free: expression string
 //   | count varint, per span: begin - previous end varint, end - begin varint, filters varint (a bit for each place),
 //                             time in seconds - previous time signed varint
+//   | count varint, per ended filter: kind u8, expression string, time, first offset varint
 //   | overdue below varint | the counts by tag (tag_counts.h)
 //   | 1 if spans were removed, or else 0; after a 1: their filters varint, removed messages varint, their finding time
 //   | missed messages varint, and unless it is 0: first offset varint, its store time, their finding time
-// The last three times are i64 µs.
+// The times outside of spans are i64 µs.
 namespace fulmar::broker {
 namespace {
 
@@ -30,6 +31,21 @@ enum class StoredFilter : uint8_t { kNone = 0, kTags = 1, kSql = 2 };
 bool IsRecentSkip(int64_t skipped_s, int64_t now_s) { return now_s - skipped_s <= kSpanIsRecentS; }
 bool AreInOnePeriod(int64_t one_s, int64_t other_s) { return one_s / kSpanPeriodS == other_s / kSpanPeriodS; }
 uint64_t BitAt(size_t place) { return uint64_t{1} << place; }
+
+void WriteSkippingFilter(const std::optional<Filter>& filter, index::ByteWriter& writer) {
+  using enum StoredFilter;
+  writer.U8(std::to_underlying(!filter ? kNone : filter->kind() == FilterKind::kSql ? kSql : kTags));
+  if (filter) writer.String(filter->ToString());
+}
+
+// Returns nothing for a free place, and for an expression that is not valid.
+std::optional<Filter> ReadSkippingFilter(index::ByteReader& reader) {
+  const uint8_t kind = reader.U8();
+  if (kind == std::to_underlying(StoredFilter::kNone)) return std::nullopt;
+  const bool is_sql = kind == std::to_underlying(StoredFilter::kSql);
+  absl::StatusOr<Filter> parsed = Filter::Parse(is_sql ? FilterKind::kSql : FilterKind::kClassicTag, reader.String());
+  return parsed.ok() ? std::optional(*std::move(parsed)) : std::nullopt;
+}
 
 }  // namespace
 
@@ -71,11 +87,37 @@ SkippedMessages::Bits SkippedMessages::BitsOf(Takers& takers) {
   return present_;
 }
 
+void SkippedMessages::ForgetLongEnded(absl::Time now) {
+  std::erase_if(ended_, [now](const Ended& one) { return now - one.time > kComesBackWithin; });
+}
+
+void SkippedMessages::NoteEnded(const Filter& filter, absl::Time now) {
+  ForgetLongEnded(now);
+  auto known = std::ranges::find(ended_, filter, &Ended::filter);
+  if (known == ended_.end() && ended_.size() < Takers::kMaxTakers) return ended_.push_back({filter, now});
+  if (known == ended_.end()) (known = ended_.begin())->filter = Filter();  // It stands for both from now on.
+  known->time = now;
+}
+
+bool SkippedMessages::ForgetReturned(const Takers& takers) {
+  return std::erase_if(ended_, [&takers](const Ended& one) { return !takers.Beyond(one.filter); }) > 0;
+}
+
+int64_t SkippedMessages::FirstForEnded(absl::Time since) const {
+  int64_t first = INT64_MAX;
+  for (const Ended& one : ended_) first = std::min(first, one.time > since ? one.first_offset : INT64_MAX);
+  return first;
+}
+
 // ---- spans
 
 void SkippedMessages::Note(const Skip& skip, Takers& takers, const Filter* reader, absl::Time now) {
   const int64_t offset = skip.offset;
-  unclaimed_.Add(skip.tag_hash);
+  unclaimed_.Add(skip.message.tag_hash);
+  ForgetLongEnded(now);
+  for (Ended& one : ended_) {
+    if (offset < one.first_offset && skip.message.MayMatch(one.filter)) one.first_offset = offset;
+  }
   if (skip.was_overdue) overdue_below_ = std::max(overdue_below_, offset + 1);
   Bits filters = BitsOf(takers);
   if (reader != nullptr) filters |= BitOf(*reader);
@@ -137,7 +179,10 @@ void SkippedMessages::Join(size_t most, int64_t now_s) {
 }
 
 void SkippedMessages::CutAt(int64_t offset) {
+  std::vector<Ended> ended = std::move(ended_);
   if (offset == 0) *this = {};
+  ended_ = std::move(ended);
+  for (Ended& one : ended_) one.first_offset = one.first_offset < offset ? one.first_offset : INT64_MAX;
   overdue_below_ = std::min(overdue_below_, offset);
   std::erase_if(spans_, [offset](const Span& span) { return span.begin >= offset; });
   if (!spans_.empty()) spans_.back().end = std::min(spans_.back().end, offset);
@@ -262,17 +307,19 @@ std::string SkippedMessages::Encode() const {
   if (empty() && missed_.messages == 0) return bytes;
   index::ByteWriter writer(bytes);
   writer.Varint(filters_.size());
-  for (const std::optional<Filter>& filter : filters_) {
-    using enum StoredFilter;
-    writer.U8(std::to_underlying(!filter ? kNone : filter->kind() == FilterKind::kSql ? kSql : kTags));
-    if (filter) writer.String(filter->ToString());
-  }
+  for (const std::optional<Filter>& filter : filters_) WriteSkippingFilter(filter, writer);
   writer.Varint(spans_.size());
   Span before;
   for (const Span& span : spans_) {
     writer.Varints(span.begin - before.end, span.end - span.begin, span.filters);
     writer.SignedVarint(span.skipped_s - before.skipped_s);
     before = span;
+  }
+  writer.Varint(ended_.size());
+  for (const Ended& one : ended_) {
+    WriteSkippingFilter(one.filter, writer);
+    writer.Time(one.time);
+    writer.Varints(one.first_offset);
   }
   writer.Varints(overdue_below_);
   unclaimed_.Write(writer);
@@ -304,14 +351,7 @@ SkippedMessages SkippedMessages::Decode(std::string_view bytes) {
   if (places > kMostSpanFilters) return {};
   Bits usable = 0;
   for (size_t place = 0; place < places; ++place) {
-    std::optional<Filter>& filter = skipped.filters_.emplace_back();
-    const uint8_t kind = reader.U8();
-    if (kind == std::to_underlying(StoredFilter::kNone)) continue;
-    const bool is_sql = kind == std::to_underlying(StoredFilter::kSql);
-    absl::StatusOr<Filter> parsed = Filter::Parse(is_sql ? FilterKind::kSql : FilterKind::kClassicTag, reader.String());
-    if (!parsed.ok()) continue;
-    filter = *std::move(parsed);
-    usable |= BitAt(place);
+    if (skipped.filters_.emplace_back(ReadSkippingFilter(reader))) usable |= BitAt(place);
   }
   Span span;
   for (size_t left = reader.Count(4); left > 0 && reader.ok(); --left) {
@@ -320,6 +360,11 @@ SkippedMessages SkippedMessages::Decode(std::string_view bytes) {
     span.filters = reader.Varint() & usable;
     span.skipped_s = checked(span.skipped_s + checked(reader.SignedVarint(), -kLargestInSpan), -kLargestInSpan);
     skipped.spans_.push_back(span);
+  }
+  for (size_t left = reader.Count(11); left > 0 && reader.ok(); --left) {
+    Ended& one = skipped.ended_.emplace_back(ReadSkippingFilter(reader).value_or(Filter()));
+    one.time = reader.Time();
+    one.first_offset = static_cast<int64_t>(reader.Varint() & INT64_MAX);
   }
   skipped.overdue_below_ = next_number();
   skipped.unclaimed_ = TagCounts::Read(reader);

@@ -25,6 +25,9 @@ namespace fulmar::broker {
 //   offsets   100 ........ 900     950 ........ 2000
 //   filters   paid, refund         paid                  when "refund" returns, only the second span needs a review
 //
+// Nobody waits for most skipped messages. But the member of a filter that has ended may only be down, so for a day,
+// the first message that such a filter takes is remembered, and the retention treats it as a backlog.
+//
 // The retention removes old spans. So that a filter that comes even later does not lose their messages in silence, the
 // skipped messages are also counted by tag. What the reviews do not find of that count has been removed.
 //
@@ -36,7 +39,7 @@ class SkippedMessages {
 
   struct Skip {
     int64_t offset = 0;
-    uint32_t tag_hash = 0;
+    Takers::Message message = {};
     bool was_overdue = false;  // It had stayed beyond the server's limits, because somebody waited for it.
   };
   // A span that lacks some of the subscription's present filters.
@@ -56,15 +59,22 @@ class SkippedMessages {
 
   // The group skips this message. `reader` is the filter of a reader that is not among the takers, or null.
   void Note(const Skip& skip, Takers& takers, const Filter* reader, absl::Time now);
+  // This filter has ended because its members have stayed away.
+  void NoteEnded(const Filter& filter, absl::Time now);
+  // Forgets the ended filters that have returned. No span may need a review any more. Returns whether there were any.
+  bool ForgetReturned(const Takers& takers);
   // The messages from `offset` on are offered again.
   void CutAt(int64_t offset);
   // The queue has no messages below `offset` any more.
   void ForgetBelow(int64_t offset);
 
-  bool empty() const { return spans_.empty() && !filters_of_removed_; }
+  bool empty() const { return spans_.empty() && !filters_of_removed_ && ended_.empty(); }
+  bool has_skipped() const { return !spans_.empty(); }
   // The lowest offset to which the group may still go back for a filter, or INT64_MAX. It looks at a few dozen spans at
   // most.
   int64_t MayGoBackTo(absl::Time now) const;
+  // The lowest skipped offset that a filter takes which has ended after `since`, or INT64_MAX.
+  int64_t FirstForEnded(absl::Time since) const;
   // The end of the messages that were overdue when they were skipped.
   int64_t overdue_below() const { return overdue_below_; }
 
@@ -101,10 +111,16 @@ class SkippedMessages {
     Bits filters = 0;
     int64_t skipped_s = 0;  // the time of its latest skip, in seconds since 1970
   };
+  struct Ended {
+    Filter filter;
+    absl::Time time = {};
+    int64_t first_offset = INT64_MAX;  // of the messages that it takes and that were skipped since
+  };
 
   // Returns 0 if there is no room for another filter.
   Bits BitOf(const Filter& filter);
   Bits BitsOf(Takers& takers);
+  void ForgetLongEnded(absl::Time now);
   // Fills in the filters of a review.
   void AddFilters(Bits known, Bits present, Review& review) const;
   // Returns the index of the first span that ends after `offset`.
@@ -116,6 +132,7 @@ class SkippedMessages {
 
   std::vector<Span> spans_;                     // ascending and disjoint
   std::vector<std::optional<Filter>> filters_;  // with free places
+  std::vector<Ended> ended_;
   Missed missed_;
   TagCounts unclaimed_;                     // the skipped messages that no review has found
   std::optional<Bits> filters_of_removed_;  // Once spans were removed, these have missed nothing in any of them.

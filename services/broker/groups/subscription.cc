@@ -29,9 +29,10 @@ SubscribedQueue::SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cur
       number(its_queue.id.queue),
       progress(*progress_) {}
 
-void SubscribedQueue::NoteSkipped(int64_t offset, uint32_t tag_hash, const Filter* reader, absl::Time now) {
-  skipped.Note({.offset = offset, .tag_hash = tag_hash, .was_overdue = offset < queue.overdue_below},
-               subscription.takers, reader, now);
+void SubscribedQueue::NoteSkipped(int64_t offset, const Takers::Message& message, const Filter* reader,
+                                  absl::Time now) {
+  skipped.Note({.offset = offset, .message = message, .was_overdue = offset < queue.overdue_below}, subscription.takers,
+               reader, now);
 }
 
 void SubscribedQueue::ResetTo(const ShardContext& context, int64_t offset, index::Outcome of_passed) {

@@ -68,7 +68,7 @@ class SubscribedQueue {
   SkippedMessages skipped;
 
   // The group skips this message. `reader` is as in SkippedMessages::Note().
-  void NoteSkipped(int64_t offset, uint32_t tag_hash, const Filter* reader, absl::Time now);
+  void NoteSkipped(int64_t offset, const Takers::Message& message, const Filter* reader, absl::Time now);
   // Moves the group, and voids all handles that were made so far, also for later leaders.
   void ResetTo(const ShardContext& context, int64_t offset, index::Outcome of_passed = index::Outcome::kSkipped);
   // Counts the messages that have failed and will come again, but not those that only wait for another member.

@@ -1,6 +1,7 @@
 #include "services/broker/groups/takers.h"
 
 #include <algorithm>
+#include <ranges>
 
 namespace fulmar::broker {
 namespace {
@@ -10,6 +11,12 @@ namespace {
 bool StopsPulls(const Takers::Taker& taker) { return taker.IsOfGroup() || (taker.of_other_shard && !taker.is_stored); }
 
 bool IsOfOtherShard(const Takers::Taker& taker) { return taker.of_other_shard; }
+
+std::optional<Filter> BeyondAll(const Filter& filter, std::ranges::view auto takers) {
+  std::optional<Filter> rest = filter;
+  for (const auto& taker : takers) rest = rest.and_then([&](const Filter& some) { return some.Beyond(taker.filter); });
+  return rest;
+}
 
 }  // namespace
 
@@ -174,7 +181,7 @@ bool Takers::MayHaveToStop(const Filter* own) const {
 
 bool Takers::MustStop(const Filter* own, const Message& message) const {
   if (own != nullptr) {
-    if (message.view == nullptr ? own->MayMatch(message.tag_hash) : own->Matches(*message.view)) return false;
+    if (message.MayMatch(*own)) return false;
     return std::any_of(takers_.begin(), takers_.end(),
                        [&](const Taker& taker) { return StopsPulls(taker) && taker.MayTake(message); });
   }
@@ -187,6 +194,17 @@ bool Takers::MustStop(const Filter* own, const Message& message) const {
 bool Takers::AllRefuse(const Message& message) const {
   return heard() > 0 && std::none_of(takers_.begin(), takers_.end(), [&](const Taker& taker) {
            return taker.IsOfGroup() && (taker.filter.kind() == FilterKind::kSql || taker.MayTake(message));
+         });
+}
+
+std::optional<Filter> Takers::Beyond(const Filter& filter) const {
+  return BeyondAll(filter, takers_ | std::views::filter(&Taker::IsOfGroup));
+}
+
+bool Takers::HasFilterOfAbsentMember() const {
+  const auto is_read = [](const Taker& taker) { return taker.elsewhere || !taker.members.empty(); };
+  return HasMember() && std::ranges::any_of(takers_, [&](const Taker& taker) {
+           return taker.IsOfGroup() && BeyondAll(taker.filter, takers_ | std::views::filter(is_read));
          });
 }
 

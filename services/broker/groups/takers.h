@@ -34,6 +34,10 @@ class Takers {
     uint32_t tag_hash = 0;
     uint64_t bytes = 0;
     const MessageView* view = nullptr;  // null: not read yet, only its tag's hash is known
+
+    bool MayMatch(const Filter& filter) const {
+      return view == nullptr ? filter.MayMatch(tag_hash) : filter.Matches(*view);
+    }
   };
   struct Member {
     enum class Kind : uint8_t { kReceiver, kStream, kClassic };
@@ -70,9 +74,7 @@ class Takers {
     void CountUntil(int64_t ms) { until_ms = is_revoked ? until_ms : std::max(until_ms, ms); }
     bool TakesSize(uint64_t bytes) const { return max_bytes == 0 || bytes <= max_bytes; }
     bool MayTake(const Message& message) const {
-      if (unheard || filter.takes_all()) return TakesSize(message.bytes);
-      return TakesSize(message.bytes) &&
-             (message.view == nullptr ? filter.MayMatch(message.tag_hash) : filter.Matches(*message.view));
+      return TakesSize(message.bytes) && (unheard || filter.takes_all() || message.MayMatch(filter));
     }
   };
   // Each costs a look at every message that another one does not take. A member that would make one more is refused.
@@ -121,6 +123,10 @@ class Takers {
   bool MustStop(const Filter* own, const Message& message) const;
   // All known filters are tags, which classic clients check themselves, and none takes the message.
   bool AllRefuse(const Message& message) const;
+  // Returns a filter that takes at least what this one takes and none of the subscription's does, if there is any.
+  std::optional<Filter> Beyond(const Filter& filter) const;
+  // Whether members run, and one of the subscription's filters may take messages that none of them asks for.
+  bool HasFilterOfAbsentMember() const;
   // The number of the subscription's filters.
   size_t heard() const;
   // Changes whenever a taker is added or removed.

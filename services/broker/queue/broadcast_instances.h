@@ -29,6 +29,7 @@ class BroadcastInstances {
     int64_t seen_ms = 0;        // when its client was last here
     int64_t saved_ms = 0;       // what of that the progress says that was written
     bool here = false;          // at the last look
+    bool has_no_session = false;  // as of its last call to this leader
     absl::btree_set<std::string> deleted_topics = {};  // that it was reading, and has not read again since
   };
   struct Limits {

@@ -29,13 +29,22 @@ uint64_t OverdueBytesFrom(const ShardContext& context, const Queue& queue, int64
   return bytes / sample->size() * static_cast<uint64_t>(queue.overdue_below - first);
 }
 
-// Nobody waits for skipped messages yet, so a day of them must not fill the disk. On a tight one, a topic may keep a
+// Nobody waits for most skipped messages, so a day of them must not fill the disk. On a tight one, a topic may keep a
 // hundredth of it for them. Those that were overdue have had their space all along, and stay until it is full.
 bool HasRoomForSkipped(const ShardContext& context, const SubscribedQueue& own, int64_t first) {
   const log::LogStats log = context.log->Stats();
   if (!log.space.ok()) return false;
   if (!IsTight(log) || first < own.skipped.overdue_below()) return true;
   return OverdueBytesFrom(context, own.queue, first) * own.subscription.topic->queues.size() < SpaceOfLog(log) / 100;
+}
+
+// An operator who sets the filters says that the ended ones are not needed.
+int64_t FirstForEndedFilter(const ShardContext& context, const SubscribedQueue& own) {
+  const absl::Time a_day_ago = context.env.clock.Now() - SkippedMessages::kComesBackWithin;
+  if (own.skipped.FirstForEnded(a_day_ago) == INT64_MAX) return INT64_MAX;
+  const Subscription& reader = own.subscription;
+  const auto* const stored = context.state.subscriptions().FindLive(reader.group->definition, reader.topic_id);
+  return own.skipped.FirstForEnded(stored == nullptr ? a_day_ago : std::max(a_day_ago, stored->filters_set));
 }
 
 }  // namespace
@@ -47,14 +56,25 @@ bool IsLook(const ShardContext& context, const Subscription& reader) {
 }
 
 bool Awaits(const ShardContext& context, const Subscription& reader) {
-  return reader.in_use() && (reader.instance == nullptr ? !IsLook(context, reader) : reader.instance->here);
+  if (!reader.in_use()) return false;
+  if (reader.instance == nullptr) return !IsLook(context, reader);
+  // Between its calls, a caller without a session is no further away than a busy client.
+  const absl::Duration silent = absl::Milliseconds(context.NowMs() - reader.instance->seen_ms);
+  return reader.instance->here || (reader.instance->has_no_session && reader.succession->counts() &&
+                                   silent < context.options.broadcast_retention);
 }
 
-int64_t FirstAwaitedBy(const Subscription& reader, size_t queue) {
+int64_t FirstAwaitedBy(const ShardContext& context, const Subscription& reader, size_t queue) {
   const SubscribedQueue* const own = reader.queues().Find(static_cast<int64_t>(queue));
   if (own == nullptr) return 0;
-  if (reader.channels() == nullptr) return own->progress.cursor();
+  if (reader.channels() == nullptr) return std::min(own->progress.cursor(), FirstForEndedFilter(context, *own));
   return reader.channels()->loads_from ? 0 : own->progress.channels()->FirstWanted();
+}
+
+bool AwaitsAbsentConsumer(const ShardContext& context, const Subscription& reader, size_t queue) {
+  if (reader.channels() != nullptr) return reader.channels()->wait_for_vanished;
+  return FirstAwaitedBy(context, reader, queue) < CursorIn(reader, queue) ||
+         (reader.instance == nullptr && reader.takers.HasFilterOfAbsentMember());
 }
 
 std::string_view OwnerOf(const Topic& topic) {
@@ -93,7 +113,7 @@ void AwaitedMessages::Add(const ShardContext& context, const Subscription& reade
   has_owner_ = has_owner_ || ReadsForOwner(reader);
   const absl::Time now = context.env.clock.Now();
   for (size_t i = 0; i < cursors_.size(); ++i) {
-    cursors_[i] = std::min(cursors_[i], FirstAwaitedBy(reader, from_ + i));
+    cursors_[i] = std::min(cursors_[i], FirstAwaitedBy(context, reader, from_ + i));
     const SubscribedQueue* const own = reader.queues().Find(static_cast<int64_t>(from_ + i));
     const int64_t skipped = own == nullptr ? INT64_MAX : FirstSkippedToKeep(own->skipped, now);
     if (skipped < cursors_[i] && HasRoomForSkipped(context, *own, skipped)) cursors_[i] = skipped;

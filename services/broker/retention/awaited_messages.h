@@ -21,8 +21,11 @@ namespace fulmar::broker {
 bool IsLook(const ShardContext& context, const Subscription& reader);
 // Whether the reader's unfinished messages are awaited. Those of a look or of an absent broadcast client are not.
 bool Awaits(const ShardContext& context, const Subscription& reader);
-// The lowest offset that such a reader may still get. Channels without a subscriber do not count.
-int64_t FirstAwaitedBy(const Subscription& reader, size_t queue);
+// The lowest offset that such a reader may still get. Channels without a subscriber do not count, but what was skipped
+// for a filter that has ended within the last day does.
+int64_t FirstAwaitedBy(const ShardContext& context, const Subscription& reader, size_t queue);
+// Whether its messages there wait for a filter or a subscriber that is gone. Setting the filters ends that wait.
+bool AwaitsAbsentConsumer(const ShardContext& context, const Subscription& reader, size_t queue);
 
 // The group whose dead letters or retries the topic has, or nothing. These are awaited before they have a reader.
 std::string_view OwnerOf(const Topic& topic);

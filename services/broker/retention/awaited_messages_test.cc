@@ -173,11 +173,26 @@ TEST_F(AwaitedMessagesTest, OnlyAConnectedBroadcastClientKeepsMessages) {
   EXPECT_EQ(Stored(), 0);
 }
 
+TEST_F(AwaitedMessagesTest, ABroadcastCallerWithoutASessionKeepsMessagesForADay) {
+  definitions.groups["caches"] = {.name = "caches", .version = 1, .mode = index::ConsumeMode::kBroadcast};
+  options.broadcast_retention = absl::Minutes(10);
+  Start();
+  Receive("orders", "caches", {.client = {.client_id = "poller", .has_no_session = true}}).IgnoreError();
+  SendLarge("orders", 10);
+
+  scheduler.RunFor(absl::Minutes(3));
+  Outlast();
+  EXPECT_EQ(Stored(), 10);
+
+  scheduler.RunFor(options.broadcast_retention);
+  EXPECT_EQ(Stored(), 0);
+}
+
 class SkippedBacklogTest : public AwaitedMessagesTest {
  protected:
   void StartWithOldBacklog() {
     Start();
-    Subscribe("workers");
+    Work("paid", /*seconds=*/1);
     for (const char* const tag : {"paid", "refund"}) ASSERT_TRUE(Send("orders", {tag}, tag).ok());
     Outlast();
   }
@@ -186,11 +201,11 @@ class SkippedBacklogTest : public AwaitedMessagesTest {
     while (!IsShort(Status().log) && Send("noise", {std::string(kSegment / 4, 'x')}).ok())
       scheduler.RunFor(absl::Seconds(2));
   }
-  // Returns how many messages a worker with this tag has finished in five minutes.
-  int Work(const std::string& tag) {
+  // Returns how many messages a worker with this tag has finished in that time.
+  int Work(const std::string& tag, int seconds = 300) {
     const Filter filter = Filter::Parse(FilterKind::kTag, tag).value();
     int got = 0;
-    for (int second = 0; second < 300; ++second) {
+    for (int second = 0; second < seconds; ++second) {
       const auto received = Receive("orders", "workers", {.client = {.client_id = tag}, .filter = filter});
       for (const Delivered& message : received.value_or(std::vector<Delivered>()))
         got += Ack("orders", "workers", message.receipt_handle).ok() ? 1 : 0;
@@ -238,7 +253,7 @@ TEST_F(SkippedBacklogTest, OnADiskThatTheLimitKeepsTightAFewSkippedMessagesStayA
   options.retention_time = absl::Hours(72);
   options.retention_bytes = 72 * kSegment;
   Start();
-  Subscribe("workers");
+  Work("paid", /*seconds=*/1);
   const auto send_a_disk_full = [this](const std::string& topic) {
     for (int i = 0; i < 4 * 96; ++i) {
       ASSERT_TRUE(Send(topic, {std::string(kSegment / 4, 'x')}, "other").ok()) << topic << " " << i;
@@ -256,6 +271,73 @@ TEST_F(SkippedBacklogTest, OnADiskThatTheLimitKeepsTightAFewSkippedMessagesStayA
   EXPECT_EQ(Work("refund"), 1);
 
   send_a_disk_full("orders");
+}
+
+// The limit of size keeps the disk tight. The worker for refunds is down, and its filter has ended.
+class AbsentWorkerTest : public SkippedBacklogTest {
+ protected:
+  void SetUp() override {
+    files.SetCapacity(96 * kSegment);
+    options.retention_time = absl::Hours(72);
+    options.retention_bytes = 64 * kSegment;
+    Start();
+    Work("refund");
+    Work("paid");
+  }
+  // The other worker finishes or skips each message at once. Returns the first refusal.
+  absl::Status SendSegments(const std::string& topic, int segments, const std::string& tag = "paid") {
+    for (int i = 0; i < 4 * segments; ++i) {
+      if (const auto sent = Send(topic, {std::string(kSegment / 4, 'x')}, tag); !sent.ok()) return sent.status();
+      Work("paid", /*seconds=*/5);
+    }
+    return absl::OkStatus();
+  }
+  void SetFilters() {
+    index::SubscriptionDefinition stored = *definitions.subscriptions.Find({"workers", 7});
+    stored.filters_set = clock.Now();
+    definitions.PutSubscription(stored, [](const auto&) {});
+  }
+};
+
+TEST_F(AbsentWorkerTest, ItsMessagesAreABacklogWhateverElseItsTopicGets) {
+  Kill();
+  Start();
+  for (int i = 0; i < 4; ++i) ASSERT_TRUE(Send("orders", {"refund"}, "refund").ok());
+  ASSERT_EQ(SendSegments("orders", 4), absl::OkStatus());
+  ASSERT_EQ(counts.filtered, 4U);
+
+  ASSERT_EQ(SendSegments("noise", 96), absl::OkStatus());
+
+  ASSERT_TRUE(IsTight(Status().log));
+  ASSERT_THAT(Status().overdue_backlogs, SizeIs(1));
+  EXPECT_TRUE(Status().overdue_backlogs.front().awaits_absent_consumer);
+  EXPECT_EQ(Work("refund"), 4);
+  EXPECT_THAT(Overdue(), IsEmpty());
+}
+
+TEST_F(AbsentWorkerTest, ItsTopicRefusesSendsOnAShortDiskUntilTheFiltersAreSet) {
+  ASSERT_TRUE(Send("orders", {"refund"}, "refund").ok());
+
+  EXPECT_THAT(std::string(SendSegments("orders", 96).message()),
+              testing::HasSubstr("`fulmarctl subscription update workers orders --from-members`"));
+
+  SetFilters();
+  Work("paid");
+  EXPECT_EQ(SendSegments("orders", 96), absl::OkStatus());
+}
+
+TEST_F(AbsentWorkerTest, AfterADayItsMessagesHoldNothingUp) {
+  ASSERT_TRUE(Send("orders", {"refund"}, "refund").ok());
+  Work("paid");
+
+  clock_ahead += absl::Hours(24);
+
+  EXPECT_EQ(SendSegments("orders", 96, "refund"), absl::OkStatus());
+}
+
+TEST_F(AbsentWorkerTest, MessagesThatItNeverWantedHoldNothingUp) {
+  EXPECT_EQ(SendSegments("orders", 96, "other"), absl::OkStatus());
+  EXPECT_THAT(Overdue(), IsEmpty());
 }
 
 TEST_F(SkippedBacklogTest, WhatAFilterHasMissedStaysWhileHealthOffersToBringIt) {

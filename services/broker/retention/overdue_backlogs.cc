@@ -11,6 +11,7 @@
 #include "services/broker/base/slices.h"
 #include "services/common/base/status.h"
 #include "services/common/encoding/bytes_text.h"
+#include "services/common/encoding/shell_word.h"
 #include "services/common/threads/steps.h"
 
 namespace fulmar::broker {
@@ -19,15 +20,14 @@ namespace {
 constexpr size_t kMostOverdueBacklogs = 100;
 constexpr size_t kOverdueSizesAtOnce = 4096;  // This takes about a millisecond.
 
-// Of the characters of a name, only `|` means something to a shell.
-std::string ForShell(const std::string& name) { return name.contains('|') ? absl::StrCat("'", name, "'") : name; }
-
 std::string CommandToRelease(const OverdueBacklog& backlog) {
-  const std::string group = ForShell(backlog.group);
-  const std::string topic = ForShell(backlog.topic);
+  const std::string group = common::ShellWord(backlog.group);
+  const std::string topic = common::ShellWord(backlog.topic);
   if (backlog.topic == index::DeadLetterTopicOf(backlog.group)) return absl::StrCat("fulmarctl dlq dismiss ", group);
   if (backlog.topic.starts_with(index::kRetryPrefix))
     return absl::StrCat("fulmarctl group reset-offset ", group, " --topic ", topic, " --to latest");
+  if (backlog.awaits_absent_consumer)
+    return absl::StrCat("fulmarctl subscription update ", group, " ", topic, " --from-members");
   return absl::StrCat("fulmarctl subscription delete ", group, " ", topic);
 }
 
@@ -160,7 +160,7 @@ OverdueBacklog OverdueBacklogs::Measure(const Topic& topic, const Subscription* 
                          .topic = topic.definition.name};
   for (const Span& span : spans_) {
     const Queue& queue = *topic.queues[span.queue];
-    const int64_t own = reader == nullptr ? 0 : FirstAwaitedBy(*reader, span.queue);
+    const int64_t own = reader == nullptr ? 0 : FirstAwaitedBy(context_, *reader, span.queue);
     const int64_t from = std::max({span.from, queue.counters.min, own});
     common::CountVisits(1);
     if (from >= span.to) continue;
@@ -169,6 +169,7 @@ OverdueBacklog OverdueBacklogs::Measure(const Topic& topic, const Subscription* 
     context_.state.ReportDamage(bytes.status());
     backlog.messages += static_cast<uint64_t>(span.to - from);
     backlog.bytes += bytes.value_or(0);
+    if (!is_of_owner && AwaitsAbsentConsumer(context_, *reader, span.queue)) backlog.awaits_absent_consumer = true;
   }
   return backlog;
 }
@@ -202,7 +203,7 @@ DiskClaims OverdueBacklogs::Claims() const {
   if (!last_.deleted.empty()) {
     absl::StrAppend(&claims.ways_to_room, claims.ways_to_room.empty() ? "" : " ", "The deleted topic '", last_.deleted,
                     "' keeps its messages until its time is over, or until you run `fulmarctl topic purge ",
-                    ForShell(last_.deleted), "`.");
+                    common::ShellWord(last_.deleted), "`.");
   }
   // A tenth of the disk is much. If it takes several topics to reach that, the larger half of them gives way.
   const uint64_t much = SpaceOfLog(log) / 10;

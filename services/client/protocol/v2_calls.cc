@@ -51,13 +51,12 @@ template <class Part, class Request>
 CallId Collect(Rpc& rpc, const char* method, Request& request, Duration wait, Done<FetchedV2> done) {
   struct State {
     Part part;
-    pb::Status status;
     FetchedV2 answer;
   };
   const auto state = std::make_shared<State>();
   const auto take = [state] {
     Part& part = state->part;
-    if (part.has_status()) state->status = part.status();
+    if (part.has_status()) state->answer.status = part.status();
     if (part.has_message()) state->answer.messages.push_back(std::move(*part.mutable_message()));
     if constexpr (std::is_same_v<Part, pb::PullMessageResponse>) {
       if (part.has_next_offset()) state->answer.end = part;
@@ -69,8 +68,8 @@ CallId Collect(Rpc& rpc, const char* method, Request& request, Duration wait, Do
   const std::string address = AddressOf(request.message_queue());
   return rpc.Stream({address, wait + rpc.dialer().options().request_timeout}, V2Method(method), request,
                     Rpc::Writes::kEnd, state->part, take, [state, address, done = std::move(done)](Status status) {
-                      if (status.ok() && state->status.code() != pb::MESSAGE_NOT_FOUND)
-                        status = StatusOf(state->status, address);
+                      if (status.ok() && state->answer.status.code() != pb::MESSAGE_NOT_FOUND)
+                        status = StatusOf(state->answer.status, address);
                       done(ResultOf(status, std::move(state->answer)));
                     });
 }

@@ -52,6 +52,7 @@ void AckV2(Rpc& rpc, const std::string& address, const pb::AckMessageRequest& re
 struct FetchedV2 {
   std::vector<pb::Message> messages;
   pb::PullMessageResponse end;  // of a pull: the part with next_offset
+  pb::Status status;            // OK, or why there is no message
   std::optional<Time> sent;     // of a receive: by the server's clock
 };
 CallId ReceiveV2(Rpc& rpc, pb::ReceiveMessageRequest request, Duration wait, Done<FetchedV2> done);

@@ -20,6 +20,7 @@ enum class Reason : uint8_t {
   kOverQuota,   // The number is the time to wait, in milliseconds.
   kOtherEpoch,  // The number is the epoch with which to repeat the send.
   kTooManyFilters,
+  kSkippedByGroup,  // A guest has got no message, but its group has skipped some that it may ask for.
   kTopicOnOtherShards,
   kTransactionOfOtherShard,
   kShardIsDrained,
@@ -59,6 +60,7 @@ inline constexpr auto kReasonNames = std::to_array<std::pair<Reason, std::string
     {Reason::kOverQuota, "over_quota"},
     {Reason::kOtherEpoch, "other_epoch"},
     {Reason::kTooManyFilters, "too_many_filters"},
+    {Reason::kSkippedByGroup, "skipped_by_group"},
     {Reason::kTopicOnOtherShards, "topic_on_other_shards"},
     {Reason::kTransactionOfOtherShard, "transaction_of_other_shard"},
     {Reason::kShardIsDrained, "shard_is_drained"},

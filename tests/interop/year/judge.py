@@ -13,7 +13,7 @@ LOSSES = ("expired", "dropped", "removed", "compacted", "unexplained")
 PARTS = ("acknowledged", "waiting", "filtered", "skipped", "dead", "handedBack", *LOSSES)
 # What `group why` says when it knows no better. The year's listeners never hang, and even slow ones move.
 NO_CAUSES = {"stalled", "too_slow", "behind", "falling_behind", "catching_up", "measuring", "untracked"}
-OVERDUE = "backlog_overdue"  # the problem of a group that holds messages beyond the retention
+OVERDUE = ("backlog_overdue", "absent_consumer_overdue")  # of a group that holds messages beyond the retention
 STALL_SECONDS = 45  # clients ask for routes and send heartbeats every 30 s
 HIDDEN_SECONDS = 15  # a classic consumer's failure is in no lag while it waits for its retry
 LONGEST_SECONDS = 300  # twice the two minutes for which a filter can hold a group up, and a stall
@@ -185,7 +185,7 @@ class Stall:
 
 def unreported(health, group):
     """What is wrong with this answer of `cluster health` while the group holds messages beyond the retention."""
-    overdue = [one for one in health.get("problems", ()) if one["code"] == OVERDUE]
+    overdue = [one for one in health.get("problems", ()) if one["code"] in OVERDUE]
     is_named = any(names(f"{one['text']} {one['arguments']}", group) for one in overdue)
     return [f"{group} holds messages beyond the retention, but `cluster health` does not say so"] * (not is_named)
 

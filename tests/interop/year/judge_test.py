@@ -117,8 +117,8 @@ class OverdueTest(unittest.TestCase):
         return {"problems": [{"code": code, "text": f"The group {group} holds 2 MiB.", "arguments": {}}]}
 
     def test_health_must_name_the_group_under_that_code(self):
-        self.assertEqual(unreported(self.health(OVERDUE, "go-service"), "go-service"), [])
-        for wrong in ({}, self.health("removing", "go-service"), self.health(OVERDUE, "cargo-service")):
+        self.assertEqual(unreported(self.health(OVERDUE[0], "go-service"), "go-service"), [])
+        for wrong in ({}, self.health("removing", "go-service"), self.health(OVERDUE[0], "cargo-service")):
             self.assertIn("does not say so", unreported(wrong, "go-service")[0])
 
     def test_a_refusal_must_name_the_group(self):

@@ -143,7 +143,7 @@ class Site:
         while (status := self.run("cluster", "status")).returncode != 0:
             troubles = json.loads(status.stdout)["troubles"] if status.stdout else [status.stderr]
             # Another team is about to merge that topic, or to consume that backlog.
-            if troubles and all("set_aside" in str(one) or OVERDUE in str(one) for one in troubles):
+            if troubles and all(any(code in str(one) for code in ("set_aside", *OVERDUE)) for one in troubles):
                 return
             check(time.monotonic() < deadline, f"the cluster is not whole: {troubles}")
             time.sleep(0.1)

@@ -311,6 +311,7 @@ export const en = {
     giving_up: "Messages are given up",
     more_topics: "Messages need attention",
     backlog_overdue: "A backlog outlasts the retention",
+    absent_consumer_overdue: "Messages for an absent consumer outlast the retention",
     retries_overdue: "Retries outlast the retention",
     dead_letters_overdue: "Dead letters outlast the retention",
     parked_transactions: "Transactions wait",

@@ -201,6 +201,10 @@ export const findings: Record<string, [string, string]> = {
     "{group} 尚未处理完 {topic} 中较早的消息，因此有 {messages} 条消息（{size}）在超出保留期限后仍被保留。",
     "请启动或增加消费者；`fulmarctl group why {group}` 会说明原因。如果不再需要该订阅，可执行 `fulmarctl subscription delete {group} {topic}` 释放其消息。",
   ],
+  absent_consumer_overdue: [
+    "{group} 有消息在等待一个已离线的消费者，因此 {topic} 中有 {messages} 条消息（{size}）在超出保留期限后仍被保留。",
+    "请重新启动该消费者。如果它已永久下线，可执行 `fulmarctl subscription update {group} {topic} --from-members` 释放其消息。",
+  ],
   retries_overdue: [
     "{group} 尚未处理完较早的重试消息，因此这些消息（{size}）在超出保留期限后仍被保留。",
     "请启动或增加消费者。如果不再需要，可执行 `fulmarctl group reset-offset {group} --topic {topic} --to latest` 将其释放。",

@@ -262,6 +262,7 @@ export const zh: typeof en = {
     giving_up: "消息被放弃",
     more_topics: "消息需要处理",
     backlog_overdue: "积压超出保留期限",
+    absent_consumer_overdue: "等待已离线消费者的消息超出保留期限",
     retries_overdue: "重试消息超出保留期限",
     dead_letters_overdue: "死信超出保留期限",
     parked_transactions: "事务待处理",
