@@ -180,7 +180,8 @@ def replay_across_change(team):
     replay, said = ("group", "reset-offset", team.group, "--topic", team.topic, "--to", "earliest"), []
 
     def queues():
-        return [one for one in team.site.ask("group", "describe", team.group)["queues"] if one["topic"] == team.topic]
+        described = team.site.ask("group", "describe", team.group)
+        return [one for one in described["queueStates"] if one["topic"] == team.topic]
 
     steps.ask_for_older_messages(team, team.topic)
     steps.in_a_rush(team, lambda: said.append(team.site.run(*replay)))
