@@ -7,10 +7,20 @@
 #include "services/log/format/segment_names.h"
 
 namespace fulmar::log {
+namespace {
+
+uint64_t FileEndOf(const RecoveredSegment& segment) {
+  return kSegmentHeaderBytes + static_cast<uint64_t>(segment.end.value - segment.header.base.value);
+}
+
+}  // namespace
 
 SegmentTable::SegmentTable(std::string dir, const std::vector<RecoveredSegment>& recovered)
     : dir_(std::move(dir)), segments_(recovered.begin(), recovered.end()) {
   FULMAR_CHECK(!segments_.empty());
+  // A header does not know that its file has grown since it was prepared.
+  for (RecoveredSegment& segment : segments_)
+    segment.header.file_bytes = std::max(segment.header.file_bytes, FileEndOf(segment));
 }
 
 const RecoveredSegment* SegmentTable::Find(LogPosition position) const {
@@ -36,9 +46,7 @@ void SegmentTable::Extend(LogPosition end, int64_t time_ms) {
   open.header.file_bytes = std::max(open.header.file_bytes, FileEndWith(0));
 }
 
-uint64_t SegmentTable::FileEndWith(uint64_t frame_bytes) const {
-  return kSegmentHeaderBytes + static_cast<uint64_t>(open().end.value - open().header.base.value) + frame_bytes;
-}
+uint64_t SegmentTable::FileEndWith(uint64_t frame_bytes) const { return FileEndOf(open()) + frame_bytes; }
 
 void SegmentTable::Add(SegmentHeader header) {
   RecoveredSegment segment{.header = std::move(header)};
