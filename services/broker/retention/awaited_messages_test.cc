@@ -279,7 +279,7 @@ class AbsentWorkerTest : public SkippedBacklogTest {
   void SetUp() override {
     files.SetCapacity(96 * kSegment);
     options.retention_time = absl::Hours(72);
-    options.retention_bytes = 64 * kSegment;
+    options.retention_bytes = 72 * kSegment;
     Start();
     Work("refund");
     Work("paid");

@@ -114,6 +114,36 @@ TEST_F(OverdueBacklogsTest, TheTopicWithTheLargeBacklogRefusesSendsFirstAndGoesO
   EXPECT_EQ(FirstToRefuse({"noise", "orders"}, 20), "") << refusal;
 }
 
+TEST_F(OverdueBacklogsTest, OtherTopicsGoOnThoughTheLimitOfSizeAndTheBacklogTogetherExceedTheDisk) {
+  files.SetCapacity(96 * kSegment);
+  options.retention_time = absl::Hours(72);
+  options.retention_bytes = 64 * kSegment;
+  Start();
+  Subscribe("stopped");
+  ASSERT_EQ(FirstToRefuse({"noise", "orders", "orders"}, 1000), "orders") << refusal;
+
+  for (int i = 0; i < 3 * 96 * 6; ++i) {
+    ASSERT_EQ(FirstToRefuse({"noise"}, 1), "") << i << " " << refusal;
+    FirstToRefuse({"orders"}, 1);
+  }
+
+  EXPECT_GT(std::ssize(Drain("orders", "stopped")), 96 * 6 / 3);
+  EXPECT_EQ(counts.lost, 0U);
+}
+
+TEST_F(OverdueBacklogsTest, AfterARestartTheLimitOfSizeCountsSegmentsThatHaveOutgrownTheirFiles) {
+  options.retention_time = absl::Hours(72);
+  Start();
+  for (int i = 0; i < 8; ++i) ASSERT_TRUE(Send("noise", {std::string(4 * kSegment, 'x')}).ok());
+  Kill();
+  options.retention_bytes = 16 * kSegment;
+
+  Start();
+  scheduler.RunFor(absl::Seconds(5));
+
+  EXPECT_LE(LogBytes(*this), 16 * kSegment);
+}
+
 TEST_F(OverdueBacklogsTest, ASmallOldBacklogStopsNoTopicThoughTheDiskIsShort) {
   files.SetCapacity(48 * kSegment);
   Start();

@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "services/broker/base/disk_claims.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/progress/history_check.h"
 #include "services/broker/members/loan_notes.h"
@@ -24,6 +25,10 @@ constexpr int64_t kCarriedBytesAtOnce = 8 << 20;
 
 // With their headers, which are a fifth of the smallest messages. Less would let a full log copy these round and round.
 uint64_t SizeOfCopies(uint64_t message_bytes) { return message_bytes + message_bytes / 4; }
+
+// The disk is still short with this much, so a topic that has given way does not get the room that others make.
+// Messages in object storage take none of it.
+uint64_t MostWithBacklogs(const log::LogStats& log) { return log.local_begin > log.begin ? UINT64_MAX : SpaceOfLog(log) / 16 * 15; }
 
 }  // namespace
 
@@ -65,9 +70,13 @@ LogPosition Retention::TooMuchEnd() const {
   for (const log::SegmentInfo& segment : segments) bytes += segment.file_bytes;
   // What waits is carried forward, not removed: it does not count, else a full log would copy it round and round.
   bytes -= std::min(bytes, static_cast<uint64_t>(context_.state.held().counts().bytes));
+  // Awaited messages stay on top of the limit. Before they fill the disk, the others make room for their copies.
+  const uint64_t with_kept = std::max<uint64_t>(context_.options.retention_bytes, MostWithBacklogs(context_.log->Stats()));
+  uint64_t kept = 0;
   LogPosition end;
   for (const log::SegmentInfo& segment : segments) {
-    if (!segment.sealed || bytes <= context_.options.retention_bytes) break;
+    if (!segment.sealed || (bytes <= context_.options.retention_bytes && bytes + SizeOfCopies(kept) <= with_kept)) break;
+    kept += survey_.Of(segment).kept;
     bytes -= std::min(bytes, segment.file_bytes);
     bytes += survey_.Of(segment).spared;
     end = segment.end;
