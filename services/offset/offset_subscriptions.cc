@@ -94,12 +94,10 @@ void OffsetCore::PutSubscription(SubscriptionDefinition wanted, index::Done<Subs
       WhileRecovering::kAllowed);  // Consumers need them, and shards give them back in this way.
 }
 
-// Broadcast clients and the subscribers of channels have positions of their own, which these cannot describe.
 std::optional<index::SubscriptionRemains> OffsetCore::RemainsOf(const SubscriptionDefinition& subscription,
                                                                 const index::GroupDefinition& group,
                                                                 const index::TopicDefinition& topic) const {
-  if (state_.format_version() < kFormatWithSafeDefaults || options_.deleted.keep <= absl::ZeroDuration() ||
-      group.mode == index::ConsumeMode::kBroadcast || index::SelectsChannels(group, topic))
+  if (state_.format_version() < kFormatWithSafeDefaults || options_.deleted.keep <= absl::ZeroDuration())
     return std::nullopt;
   const uint64_t generation = state_.subscriptions().GenerationOf(group, topic.topic_id);
   const absl::Time now = absl::FromUnixMicros(absl::ToUnixMicros(env_.clock.Now()));
@@ -109,7 +107,9 @@ std::optional<index::SubscriptionRemains> OffsetCore::RemainsOf(const Subscripti
       .filters = subscription.filters,
       .filters_set = subscription.filters_set,
       .first_generation = subscription.remains ? subscription.remains->first_generation : generation};
-  // A queue whose progress is not known here gets no position, so its messages come again.
+  // A queue without a position begins again at the subscription's start. Broadcast clients and the subscribers of
+  // channels have positions of their own, which these cannot describe.
+  if (group.mode == index::ConsumeMode::kBroadcast || index::SelectsChannels(group, topic)) return remains;
   for (const auto& [shard, holder] : holders_) {
     auto copies = state_.ReadProgress(RowsOfHolder(shard), group.name, topic.topic_id);
     if (!copies.ok()) continue;

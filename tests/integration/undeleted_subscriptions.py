@@ -1,5 +1,6 @@
 """`apply --prune` keeps what clients have subscribed, and a deleted subscription can be brought back."""
 
+import json
 import signal
 import time
 
@@ -58,14 +59,20 @@ def _(context):
         same(received(server, 2, group), waiting, group)
 
 
-@case("prune: applying the earlier file again brings a subscription back that started at the latest", gate=True)
+@case("prune: applying the earlier file again gives a subscription its waiting messages, whatever its start", gate=True)
 def _(context):
+    for group, subscription in (("{}", "{from: latest}"), ("{}", "{from: 1s}"), ("{mode: broadcast}", "{}")):
+        check_earlier_file_skips_nothing(context, FILE.replace("{g: {}}", f"{{g: {group}}}"), subscription)
+
+
+def check_earlier_file_skips_nothing(context, file, subscription):
     server = context.server()
-    earlier = context.write("earlier.yaml", FILE + "subscriptions: {g: {t: {from: latest}}}\n")
+    earlier = context.write("earlier.yaml", file + f"subscriptions: {{g: {{t: {subscription}}}}}\n")
     server.ctl("apply", earlier)
     waiting = send(server, "waits", 2)
-    server.ctl("apply", context.write("later.yaml", FILE), "--prune")
+    server.ctl("apply", context.write("later.yaml", file), "--prune")
     same(subscribed(server), [])
+    time.sleep(1)
     waiting += send(server, "meanwhile", 2)
 
     for _again in range(2):
@@ -92,6 +99,25 @@ def _(context):
     warning = server.run_ctl("apply", earlier).stderr
     server.ctl(*warning.split("`")[1].split()[1:])
     same(received(server, 2), waiting)
+
+
+@case("undelete: the subscription of a broadcast group, or of one that selects channels, comes back too", gate=True)
+def _(context):
+    for kind, mode, channel in (("normal", "broadcast", []), ("lite", "clustering", ["--channel", "c"])):
+        server = context.server()
+        server.ctl("topic", "create", "t", "--type", kind)
+        send(server, "before", 2, *channel)
+        server.ctl("group", "create", "g", "--mode", mode, "--from", "latest")
+        receive = ("receive", "t", "--group", "g", "--ack", "--max", 9, "--wait", "1s", *channel)
+        same(server.ctl(*receive).count("before"), 0)
+        waiting = send(server, "waits", 2, *channel)
+        server.ctl("subscription", "delete", "g", "t", "--force")
+        waiting += send(server, "meanwhile", 2, *channel)
+
+        server.ctl("subscription", "undelete", "g", "t")
+
+        lines = server.ctl("--output", "json", *receive).splitlines()
+        same(sorted(json.loads(line)["body"] for line in lines), sorted(waiting), mode)
 
 
 @case("undelete: what the retention has removed meanwhile counts as lost, and health says so", gate=True)

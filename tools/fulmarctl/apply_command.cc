@@ -154,7 +154,7 @@ std::string ValueOf(const std::vector<std::string>& words, std::string_view opti
   return "";
 }
 
-// A file's `from: latest` meant the time when the file was first applied. A new subscription would skip what a deleted one has awaited.
+// A file's `from: latest` or `from: 2h` counted from when the file was first applied. A new subscription would skip what a deleted one has awaited.
 absl::Status UndeleteIfKept(Session& session, bool json, const std::string& group, const std::string& topic) {
   const absl::Status back = RunWords(session, json, {"subscription", "undelete", "--", group, topic});
   const bool is_none_kept = absl::IsNotFound(back) || absl::IsAlreadyExists(back) || absl::IsFailedPrecondition(back);
@@ -162,8 +162,9 @@ absl::Status UndeleteIfKept(Session& session, bool json, const std::string& grou
 }
 
 // Makes one; one that exists with other settings gets those of the file.
-absl::Status ApplyOne(Session& session, bool json, std::vector<std::string> words) {
-  if (words[0] == "subscription" && ValueOf(words, "--from") == "latest")
+absl::Status ApplyOne(Session& session, bool json, bool prune, std::vector<std::string> words) {
+  const std::string from = ValueOf(words, "--from");
+  if (words[0] == "subscription" && (prune || (!from.empty() && from != "earliest")))
     FULMAR_RETURN_IF_ERROR(UndeleteIfKept(session, json, words[words.size() - 2], words.back()));
   const absl::Status created = RunWords(session, json, words);
   if (!absl::IsAlreadyExists(created)) return created;
@@ -288,7 +289,7 @@ absl::Status Apply(Session& session, const ApplyArguments& arguments, bool json)
   for (const auto& [name, id, words] : file.all) {
     ++applied.all;
     const auto now = extras.extract(id);
-    const absl::Status done = now && now.mapped() != words ? Restore(session, json, words, now.mapped()) : ApplyOne(session, json, words);
+    const absl::Status done = now && now.mapped() != words ? Restore(session, json, words, now.mapped()) : ApplyOne(session, json, arguments.prune, words);
     if (done.ok()) continue;
     if (applied.failed++ == 0) applied.first = done;
     std::cerr << words[0] << " " << name.Scalar() << ": " << done.message() << " (line " << name.Mark().line + 1 << ")\n";
@@ -311,7 +312,7 @@ void AddApplyCommand(CLI::App& app, Invocation& invocation) {
   apply->add_option("FILE", arguments.path, "YAML: {topics: {orders: {type: normal, queues: 8}}, groups: {billing: {max-attempts: 5}}, subscriptions: {billing: {orders: {}}}}; the keys are the options of create")
       ->required()
       ->check(CLI::ExistingFile);
-  apply->add_flag("--prune", arguments.prune, "With an export: also delete the topics, groups and subscriptions that it lacks, with their messages and progress. Subscriptions that clients have made stay, unless their group or topic goes. Deleted topics and groups that it names come back");
+  apply->add_flag("--prune", arguments.prune, "With an export: also delete the topics, groups and subscriptions that it lacks, with their messages and progress. Subscriptions that clients have made stay, unless their group or topic goes. Deleted ones that it names come back");
 
   CLI::App* write = app.add_subcommand("export", "Print all topics, groups and subscriptions as a file for apply");
   write->add_flag("--without-shards", Runs(*write, invocation, Export), "Leave out the shards of the topics, for a cluster whose shards have other names");

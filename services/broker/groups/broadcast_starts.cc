@@ -65,6 +65,14 @@ bool HasEnded(const Subscription& place, const std::string& shard) {
          std::ranges::all_of(place.queues(), is_at_oldest) && std::ranges::any_of(place.queues(), was_cut);
 }
 
+// A deleted subscription takes its backlog with it, unless an operator brings it back or declares an earlier start.
+absl::Time StartOfFirstClient(const ShardContext& context, const index::GroupDefinition& group, uint32_t topic_id) {
+  const absl::Time since = index::TimeOfVersion(context.state.subscriptions().GenerationOf(group, topic_id));
+  const index::SubscriptionDefinition* const stored = context.state.subscriptions().FindLive(group, topic_id);
+  if (stored == nullptr || (stored->origin != index::SubscriptionOrigin::kOperator && !stored->remains)) return since;
+  return std::min(since, std::max(group.created, stored->start));
+}
+
 }  // namespace
 
 void BroadcastStarts::EnterConnectedClients(const std::string& group) {
@@ -84,6 +92,7 @@ absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic,
   FULMAR_ASSIGN_OR_RETURN(BroadcastInstances::Instance* const instance,
                           instances_.Enter(name, client.client_id, context_.NowMs()));
   instance->has_no_session = client.has_no_session;
+  instance->is_member = client.guest == ClientRef::Guest::kNo;
   const bool is_known = consumers_.Find(name, topic_id, instance->id) != nullptr;
   Subscription& own = consumers_.Ensure(group, topic, instance, when);
   own.succession->NoteReturn();
@@ -93,7 +102,7 @@ absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic,
   const Places others = PlacesBeside(own);
   // A client that has read the deleted topic is no newcomer, and leaves the vacant places to those who are.
   const Subscription* const taken =
-      instance->deleted_topics.contains(own.topic_name()) ? nullptr : TakeVacantPlace(others);
+      instance->deleted_topics.contains(own.topic_name()) ? nullptr : TakeVacantPlace(others, *instance);
   const absl::Time since = FollowsReaderOfDeletedTopic(own, taken) ? absl::InfinitePast() : absl::InfiniteFuture();
   if (!others.empty()) {
     GoBack(own, PossiblePredecessors(others, taken), taken, since);
@@ -101,8 +110,7 @@ absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic,
   } else if (Subscription* const shared = consumers_.Find(name, topic_id)) {  // from before its change of mode
     GoBack(own, {shared}, nullptr, since);
   } else {
-    const uint64_t generation = context_.state.subscriptions().GenerationOf(group.definition, topic_id);
-    GoBack(own, {}, nullptr, std::min(since, index::TimeOfVersion(generation)));
+    GoBack(own, {}, nullptr, std::min(since, StartOfFirstClient(context_, group.definition, topic_id)));
   }
   return &own;
 }
@@ -123,11 +131,13 @@ BroadcastStarts::Places BroadcastStarts::PlacesBeside(const Subscription& own) {
 }
 
 // The client that has stopped last is the most likely predecessor, and older places are left to expire.
-Subscription* BroadcastStarts::TakeVacantPlace(const Places& places) {
+// A guest succeeds no member, whose true successor would then miss what the guest has acknowledged.
+Subscription* BroadcastStarts::TakeVacantPlace(const Places& places, const BroadcastInstances::Instance& newcomer) {
   const auto recency = [](const Subscription* place) { return std::pair(place->instance->seen_ms, place->id); };
   Subscription* last = nullptr;
   for (Subscription* const place : places) {
     if (!place->succession->counts() || place->succession->taken_ms_ || clients_.SpokeMs(place->client_id())) continue;
+    if (place->instance->is_member && !newcomer.is_member) continue;
     if (last == nullptr || recency(last) < recency(place)) last = place;
   }
   if (last != nullptr) last->succession->taken_ms_ = context_.NowMs();

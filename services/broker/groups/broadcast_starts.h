@@ -41,7 +41,7 @@ class BroadcastStarts {
   using Places = std::vector<Subscription*>;  // of one group in one topic
 
   Places PlacesBeside(const Subscription& own);
-  Subscription* TakeVacantPlace(const Places& places);
+  Subscription* TakeVacantPlace(const Places& places, const BroadcastInstances::Instance& newcomer);
   // Whether the newcomer, or a client that it may continue, was reading an earlier topic of this name.
   bool FollowsReaderOfDeletedTopic(const Subscription& own, const Subscription* taken);
   // Those whose client the newcomer may continue, besides `taken`.

@@ -203,7 +203,7 @@ std::optional<Filter> Takers::Beyond(const Filter& filter) const {
 
 bool Takers::HasFilterOfAbsentMember() const {
   const auto is_read = [](const Taker& taker) { return taker.elsewhere || !taker.members.empty(); };
-  return HasMember() && std::ranges::any_of(takers_, [&](const Taker& taker) {
+  return std::ranges::any_of(takers_, is_read) && std::ranges::any_of(takers_, [&](const Taker& taker) {
            return taker.IsOfGroup() && BeyondAll(taker.filter, takers_ | std::views::filter(is_read));
          });
 }

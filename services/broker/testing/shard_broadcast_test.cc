@@ -286,6 +286,22 @@ TEST_F(ShardBroadcastTest, EachPodOfARollingRestartGetsWhatItsPredecessorMissedA
   }
 }
 
+TEST_F(ShardBroadcastTest, AGuestDoesNotUseUpThePlaceOfAStoppedMember) {
+  world.Start();
+  ASSERT_TRUE(Connect("a@1").ok());
+  Disconnect("a@1");
+  Send({"meanwhile"});
+  Pass(absl::Minutes(3), {});
+  const auto taken = world.Receive("t", "g", {.client = {.client_id = "tool", .guest = ClientRef::Guest::kLooks}});
+  ASSERT_THAT(taken.value(), SizeIs(1));
+  ASSERT_TRUE(world.Ack("t", "g", taken->front().receipt_handle).ok());
+  Pass(absl::Minutes(3), {});
+
+  ASSERT_TRUE(Connect("a@2").ok());
+
+  EXPECT_THAT(Drain("a@2"), ElementsAre("meanwhile"));
+}
+
 TEST_F(ShardBroadcastTest, ANewLeaderKnowsWhichPlacesHaveASuccessor) {
   world.Start();
   for (const std::string client : {"a@1", "b@1", "c@1"}) {
