@@ -416,6 +416,7 @@ TEST_F(AwaitedMessagesTest, NoSeriesOfPausesAndCrashesLosesAMessage) {
   Start();
   std::map<std::string, std::set<std::string>> owed{{"a", {}}, {"b", {}}, {"c", {}}};
   for (const auto& [group, bodies] : owed) Subscribe(group);
+  scheduler.RunFor(absl::Seconds(1));  // A receive that does not wait is answered before its subscription is stored.
   const auto consume = [&](const std::string& group, uint64_t receives) {
     for (absl::StatusOr<std::vector<Delivered>> got; receives-- > 0 && (got = Receive("orders", group)).ok();) {
       for (const Delivered& message : *got) {
