@@ -14,6 +14,7 @@
 #include "services/common/encoding/shell_word.h"
 #include "services/common/options/yaml_text.h"
 #include "tools/fulmarctl/commands.h"
+#include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/readers.h"
 #include "tools/fulmarctl/yaml_file.h"
 
@@ -251,24 +252,23 @@ absl::Status HandleExtras(Session& session, bool json, bool prune, WordsById ext
 }
 
 // Going back to an earlier file undoes its pruning, because a new topic or group would lack the waiting messages.
-// Without --prune, somebody may have deleted it in order to begin anew. Returns whether anything has come back.
+// Without --prune, somebody may have deleted it in order to begin anew, and so may whoever has created the name again.
+// Returns whether anything has come back.
 absl::StatusOr<bool> HandleDeleted(Session& session, bool json, bool prune, const DefinitionList& file, const WordsById& now) {
-  std::set<std::vector<std::string>> missing;
-  for (const Definition& one : file.all) {
-    if (one.id[0] != "subscription" && !now.contains(one.id)) missing.insert(one.id);
-  }
-  if (!file.is_exact || missing.empty()) return false;
+  if (!file.is_exact) return false;
+  std::set<std::vector<std::string>> named;
+  for (const Definition& one : file.all) named.insert(one.id);
   FULMAR_ASSIGN_OR_RETURN(const auto kept, CallAdmin(session, &admin::v1::AdminService::Stub::ListDeleted, admin::v1::ListDeletedRequest()));
   bool has_undeleted = false;
   for (const admin::v1::Deleted& one : kept.deleted()) {  // the latest first
     const std::string kind = one.is_group() ? "group" : "topic", id = absl::StrCat(one.id());
-    if (!one.has_kept_until() || missing.erase({kind, one.name()}) == 0) continue;
-    if (prune) {
+    if (!one.has_kept_until() || named.erase({kind, one.name()}) == 0) continue;
+    if (prune && !now.contains({kind, one.name()})) {
       FULMAR_RETURN_IF_ERROR(RunWords(session, json, {kind, "undelete", "--id", id, "--", one.name()}));
       has_undeleted = true;
     } else {
-      std::cerr << "warning: " << kind << " " << one.name() << " begins anew. To get the deleted one back with its waiting messages, run `fulmarctl " << kind
-                << " undelete " << common::ShellWord(one.name()) << " --id " << id << " --replace`\n";
+      std::cerr << "warning: " << kind << " " << one.name() << " lacks the waiting messages of a deleted one with that name. To get them before "
+                << TimeText(TimeOf(one.kept_until())) << ", run `fulmarctl " << kind << " undelete " << common::ShellWord(one.name()) << " --id " << id << " --replace`\n";
     }
   }
   return has_undeleted;
