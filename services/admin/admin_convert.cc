@@ -240,7 +240,7 @@ admin::v1::ShardStatus ToProto(const broker::ShardStatus& status) {
     row.set_topic(backlog.topic);
     row.set_messages(backlog.messages);
     row.set_bytes(backlog.bytes);
-    row.set_awaits_absent_consumer(backlog.awaits_absent_consumer);
+    row.set_holder(static_cast<admin::v1::OverdueBacklog::Holder>(backlog.holder));
   }
   proto.set_future_time(status.future_time);
   return proto;

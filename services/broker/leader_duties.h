@@ -23,6 +23,7 @@ struct LeaderDuties {
   struct Borrowed {
     AutoCreate& definitions;
     Consumers& consumers;
+    const GroupMembers& members;
     ProgressFlusher& progress;
     Removals& removals;
     RetentionPause& retention_pause;
@@ -35,7 +36,8 @@ struct LeaderDuties {
       : claim_keeper(context, std::move(reactions)),
         progress_copies(context, rules.consumers, rules.progress),
         readers(context, rules.definitions, rules.consumers, rules.progress),
-        topic_retention(context, rules.consumers, rules.progress, readers, rules.removals, rules.retention_pause),
+        topic_retention(context, rules.consumers, rules.members, rules.progress, readers, rules.removals,
+                        rules.retention_pause),
         retention(context, rules.definitions, rules.consumers, rules.removals, topic_retention, rules.held_ends,
                   rules.retention_pause),
         compaction(context, rules.consumers, rules.removals, topic_retention),

@@ -45,6 +45,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
                {.is_serving = [this] { return phase_ == Phase::kServing; },
                 .is_in_order = [this](const SubscribedQueue& queue) {
                   const Subscription& of = queue.subscription;  // a listener that has only just started holds no lock yet
+                  if (of.instance != nullptr) return members_.Find(of.group_name(), of.client_id()) != nullptr;
                   return member_queues_.MayNeedOrder(queue) || (of.topic->definition.has_ordered_listeners && members_.Has(of.group_name()));
                 },
                 .reset = [this](SubscribedQueue& queue, int64_t offset) { pulls_.MoveTo(queue, offset); },
@@ -237,7 +238,7 @@ std::unique_ptr<LeaderDuties> ShardImpl::MakeDuties() {
                                      subscriptions_.Compare();
                                    },
                                    .lost = [this] { progress_.WriteAll(); }};  // into the own log, since the service does not take it
-  const LeaderDuties::Borrowed rules{definitions_, consumers_, progress_, removals_, retention_pause_, held_ends_, producers_, ask_producer_, queue_changes_};
+  const LeaderDuties::Borrowed rules{definitions_, consumers_, members_, progress_, removals_, retention_pause_, held_ends_, producers_, ask_producer_, queue_changes_};
   return std::make_unique<LeaderDuties>(context_, rules, std::move(reactions));
 }
 

@@ -105,6 +105,11 @@ constexpr Cause kAbsentConsumerOverdue{
     "gone. They are {messages} in all.",
     "Start that consumer again. If it is gone for good, let its messages go: "
     "`fulmarctl subscription update {group} {topic} --from-members`."};
+constexpr Cause kBroadcasterOverdue{
+    "broadcaster_overdue", v1::Finding::DEGRADED,
+    "{group} keeps {size} of {topic} beyond the retention, because one of its BROADCASTING consumers has not fetched "
+    "these messages: {messages} in all.",
+    "Look for a listener that hangs. The messages go when that consumer has fetched them, or when you stop it."};
 constexpr Cause kRetriesOverdue{
     "retries_overdue", v1::Finding::DEGRADED,
     "Retries of {group} stay beyond the retention, because it has not finished the oldest of them. They take {size}.",
@@ -141,7 +146,8 @@ const Cause* CauseOfLoss(v1::Loss::Kind kind) {
 const Cause& CauseOfOverdue(const broker::OverdueBacklog& backlog) {
   if (backlog.topic == index::DeadLetterTopicOf(backlog.group)) return kDeadLettersOverdue;
   if (backlog.topic.starts_with(index::kRetryPrefix)) return kRetriesOverdue;
-  return backlog.awaits_absent_consumer ? kAbsentConsumerOverdue : kBacklogOverdue;
+  if (backlog.holder == broker::OverdueBacklog::Holder::kBroadcaster) return kBroadcasterOverdue;
+  return backlog.holder == broker::OverdueBacklog::Holder::kAbsentConsumer ? kAbsentConsumerOverdue : kBacklogOverdue;
 }
 
 v1::Finding OfMessages(const Cause& cause, const Arguments& arguments) {
@@ -245,7 +251,7 @@ void AddOverdueBacklogs(const v1::GetClusterStatusResponse& status, Findings& pr
     for (const v1::OverdueBacklog& one : shard.overdue_backlogs()) {
       broker::OverdueBacklog& sum = sums[{one.group(), one.topic()}];
       sum = {one.group(), one.topic(), sum.messages + one.messages(), sum.bytes + one.bytes(),
-             sum.awaits_absent_consumer || one.awaits_absent_consumer()};
+             std::max(sum.holder, static_cast<broker::OverdueBacklog::Holder>(one.holder()))};
     }
   }
   std::vector<broker::OverdueBacklog> backlogs;

@@ -1,6 +1,7 @@
 """With default settings, the retention deletes no message that somebody waits for, and says who keeps old ones."""
 
 from classic_client import Client
+from classic_consumer import FIRST, Member
 from harness import case, check, same, until
 from kept_messages import LARGE, QUICK, SECONDS, first_offset, outlive_retention
 from s3_servers import storage
@@ -55,6 +56,24 @@ def _(context):
     until(lambda: first_offset(server, "orders") == 1, SECONDS, "the message goes")
     until(lambda: "beyond the retention" not in health(server), SECONDS, "the notice goes")
     until(lambda: f"{OVERDUE}{{" not in server.http("/metrics")[1], SECONDS, "the metric goes")
+
+
+@case("awaited: a BROADCASTING consumer keeps what it has not fetched for as long as it is connected", gate=True)
+def _(context):
+    server = context.server(*QUICK)
+    server.ctl("topic", "create", "t", "--queues", 1)
+    slow, stuck = (Member(server, "g", ["t"], name, broadcast=True, start=FIRST) for name in ("slow", "stuck"))
+    same([slow.poll(), stuck.poll()], [[], []])
+    server.ctl("send", "t", "precious")
+
+    outlive_retention(server)
+
+    same([one.body for one in slow.consume(1)], [b"precious"])
+    slow.poll()
+    until(lambda: "one of its BROADCASTING consumers" in health(server), SECONDS, "the group is named")
+    same(first_offset(server, "t"), 0)
+    stuck.leave()
+    until(lambda: first_offset(server, "t") == 1, SECONDS, "the message goes")
 
 
 @case("awaited: dead letters and retries outlast the retention until they are handled", gate=True)

@@ -86,6 +86,41 @@ def _(context):
     same(lag(shards.registry), 0)
 
 
+@case("late filters: a broadcast client's successor gets the tag that it adds, and nothing twice", gate=True)
+def _(context):
+    def run_worker(server, tags):
+        printed = server.ctl("receive", "t", "--group", "g", "--tag", tags, "--wait", "1s", "--exec", "cat; echo")
+        return sorted(printed.split())
+
+    for kind in ("normal", "fifo"):
+        server = context.server()
+        server.ctl("topic", "create", "t", "--type", kind, "--queues", 1)
+        server.ctl("group", "create", "g", "--mode", "broadcast")
+        for body in ("p1", "r1", "p2", "r2"):
+            server.ctl("send", "t", body, "--tag", body[0], *(["--message-group", body] if kind == "fifo" else []))
+        same(run_worker(server, "p"), ["p1", "p2"])
+        same(run_worker(server, "p"), [])
+        server.stop()
+        server.start()
+
+        same(run_worker(server, "p || r"), ["r1", "r2"], kind)
+
+        same(run_worker(server, "p || r"), [])
+
+
+@case("late filters: a classic member of a broadcast group goes back for the tag that it adds", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--queues", 1)
+    server.ctl("group", "create", "g", "--mode", "broadcast")
+    store_tagged(server, "p1", "r1", "r2")
+    old = Member(server, "g", {"t": "p"}, "old")
+    same([one.body for one in old.consume(1)], [b"p1"])
+    old.leave()
+
+    same([one.body for one in Member(server, "g", {"t": "p || r"}, "new").consume(2)], [b"r1", b"r2"])
+
+
 @case("late filters: after more than a day, health has the count and the command", gate=True)
 def _(context):
     clock = Clock(context)

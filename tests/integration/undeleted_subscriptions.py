@@ -99,6 +99,30 @@ def _(context):
     warning = server.run_ctl("apply", earlier).stderr
     server.ctl(*warning.split("`")[1].split()[1:])
     same(received(server, 2), waiting)
+    waiting = send(server, "last", 2)
+    server.ctl("topic", "delete", "t", "--force")
+    server.ctl("topic", "create", "t", "--queues", 2)
+    warning = server.run_ctl("apply", earlier, "--prune").stderr
+    server.ctl(*warning.split("`")[1].split()[1:])
+    same(received(server, 2), waiting, "after somebody has created the name again")
+
+
+@case("subscriptions: the first client of a broadcast group begins at a start that was chosen", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t")
+    old = send(server, "old", 2)
+    for group, options in (("plain", []), ("earliest", ["--from", "earliest"]), ("declared", []), ("latest", [])):
+        server.ctl("group", "create", group, "--mode", "broadcast", *options)
+    middle = send(server, "middle", 2)
+    server.ctl("subscription", "create", "declared", "t", "--from", "1h")
+    server.ctl("subscription", "create", "latest", "t", "--from", "latest")
+    new = send(server, "new", 2)
+
+    everything = old + middle + new
+    for group, wanted in (("plain", middle + new), ("earliest", everything), ("declared", everything), ("latest", new)):
+        lines = server.ctl("--output", "json", "receive", "t", "--group", group, "--max", 9, "--wait", "1s")
+        same(sorted(json.loads(line)["body"] for line in lines.splitlines()), sorted(wanted), group)
 
 
 @case("undelete: the subscription of a broadcast group, or of one that selects channels, comes back too", gate=True)

@@ -8,9 +8,16 @@ namespace fulmar::broker {
 
 // The messages of a topic that are beyond the server's limit of time or size, and stay because a group waits for them.
 struct OverdueBacklog {
+  // Who in the group waits decides what lets the messages go.
+  enum class Holder : uint8_t {
+    kSubscription,
+    kAbsentConsumer,  // a filter or a channel's subscriber that is gone
+    kBroadcaster,     // a classic consumer that keeps its own offsets
+  };
+
   std::string group, topic;
   uint64_t messages = 0, bytes = 0;
-  bool awaits_absent_consumer = false;  // They wait for a filter or a channel's subscriber that is gone.
+  Holder holder = Holder::kSubscription;
 };
 
 }  // namespace fulmar::broker

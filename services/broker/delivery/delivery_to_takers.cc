@@ -67,7 +67,7 @@ Delivery::Taken Delivery::Decline(SubscribedQueue& queue, int64_t offset, const 
     context_.observer().OnFiltered(subscription.topic_name(), subscription.group_name(), 1);
     context_.trace.Add(TraceKind::kFiltered, queue.queue.id, offset, 0, subscription.group_name(),
                        subscription.client_id());
-    if (SharesMessages(subscription)) queue.NoteSkipped(offset, message, /*reader=*/nullptr, context_.env.clock.Now());
+    if (RemembersSkips(subscription)) queue.NoteSkipped(offset, message, /*reader=*/nullptr, context_.env.clock.Now());
     Skip(queue, offset, index::Outcome::kFiltered);
     return Taken::kDone;
   }

@@ -192,6 +192,7 @@ absl::StatusOr<uint64_t> GroupFilters::AddGuest(Subscription& subscription, cons
 }
 
 absl::Status GroupFilters::Ask(Subscription& subscription, const PullCommand& pull) {
+  if (subscription.instance != nullptr && KnownFilterOf(pull) != nullptr) SetOnlyFilter(subscription, pull.filter);
   if (!SharesMessages(subscription)) return absl::OkStatus();
   AddEarlierMembers(subscription);
   const std::string& client_id = pull.client.client_id;
@@ -204,6 +205,14 @@ absl::Status GroupFilters::Ask(Subscription& subscription, const PullCommand& pu
   EndUnused(subscription);
   if (KnownFilterOf(pull) == nullptr && subscription.takers.HasSqlFilter()) return AwaitFilterOfHeartbeat(pull.group);
   return absl::OkStatus();
+}
+
+void GroupFilters::SetOnlyFilter(Subscription& subscription, const Filter& filter) {
+  if (subscription.takers.Find(filter, 0) == nullptr) {
+    subscription.takers.all().clear();
+    subscription.takers.Add(filter, 0);
+  }
+  catch_up_.Follow(subscription);
 }
 
 void GroupFilters::Promised(Promise promise, const Filter& filter, Subscription* subscription) {

@@ -23,9 +23,13 @@
 
 namespace fulmar::broker {
 
-// Each client of a broadcast group has progress of its own, and a retry has passed its filter before.
+// A retry has passed its filter before.
+inline bool RemembersSkips(const Subscription& subscription) {
+  return !subscription.topic_name().starts_with(index::kRetryPrefix);
+}
+// Each client of a broadcast group has progress of its own.
 inline bool SharesMessages(const Subscription& subscription) {
-  return subscription.instance == nullptr && !subscription.topic_name().starts_with(index::kRetryPrefix);
+  return subscription.instance == nullptr && RemembersSkips(subscription);
 }
 
 // Returns null if the client has not said what its filter is.
@@ -118,6 +122,8 @@ class GroupFilters {
   void CountAsRead(Subscription& subscription);
   // While the group has no member, the time of its filters stands still. Returns whether it has none.
   bool PauseIfIdle(Subscription& subscription);
+  // The place of a broadcast client that pulls has only that client's present filter.
+  void SetOnlyFilter(Subscription& subscription, const Filter& filter);
   // Those that were there before the subscription.
   void AddEarlierMembers(Subscription& subscription);
   void AddPromised(Subscription& subscription, const Promise& promise, const Filter& filter);

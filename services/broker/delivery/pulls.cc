@@ -231,7 +231,7 @@ void Pulls::PassOver(const PullCommand& pull, SubscribedQueue* own, int64_t offs
   const bool filtered = why == Why::kFiltered;
   if (!filtered && own->progress.Done(offset)) return;  // such as a retry that has ended with its subscription
   own->progress.NotePassedOver(offset, filtered ? index::Outcome::kFiltered : index::Outcome::kExpired);
-  if (filtered && SharesMessages(subscription)) {
+  if (filtered && RemembersSkips(subscription)) {
     own->NoteSkipped(offset, message, KnownFilterOf(pull), context_.env.clock.Now());
     progress_.MarkInBackground(*own);  // the member may save its offset only at the next leader
   }

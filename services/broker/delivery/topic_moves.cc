@@ -433,24 +433,18 @@ std::string TopicMoves::Unconsumed(const Topic& topic) {
 }
 
 void TopicMoves::OnPull(const PullCommand& pull, const Queue& queue) {
-  const GroupMember* const member = pull.has_queue ? nullptr : members_.Find(pull.group, pull.client.client_id);
-  if (member == nullptr || !member->is_broadcast) return;
-  new_queues_.OnBroadcaster(*context_.state.FindTopic(queue.id.topic_id));
-  const auto leaving = leaving_.find(queue.id.topic_id);
-  if (leaving != leaving_.end()) leaving->second.pulled_from[{pull.group, pull.client.client_id, queue.id.queue}] = pull.offset;
+  if (!pull.has_queue && members_.NoteBroadcasterPull(pull.group, pull.client.client_id, queue.id, pull.offset))
+    new_queues_.OnBroadcaster(*context_.state.FindTopic(queue.id.topic_id));
 }
 
 std::string TopicMoves::Broadcasters(const Topic& topic) {
-  const auto leaving = leaving_.find(topic.definition.topic_id);
-  if (leaving == leaving_.end()) return "";
-  const auto& pulled_from = leaving->second.pulled_from;
+  if (!leaving_.contains(topic.definition.topic_id)) return "";
   std::vector<std::string> behind;
   const auto look_at = [&](const GroupMember& member) {
     common::CountVisits(1);
     if (!member.is_broadcast || std::ranges::find(member.topics, topic.definition.name, &GroupMember::Topic::name) == member.topics.end()) return;
     const auto lacks_some = [&](const Queue* queue) {
-      const auto from = pulled_from.find({member.group, member.client.client_id, queue->id.queue});
-      return std::max(queue->counters.min, from == pulled_from.end() ? 0 : from->second) < queue->counters.next;
+      return std::max(queue->counters.min, members_.PulledFrom(member, queue->id).value_or(0)) < queue->counters.next;
     };
     if (std::ranges::any_of(topic.queues, lacks_some)) behind.push_back(absl::StrCat(member.client.client_id, " of group '", member.group, "'"));
   };

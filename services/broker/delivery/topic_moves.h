@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <tuple>
 #include <vector>
 
 #include "absl/container/btree_map.h"
@@ -39,7 +38,7 @@ absl::Status CheckTakes(const Topic& topic, std::string_view shard, bool has_gro
 class TopicMoves {
  public:
   // `wake`: something can be delivered there now.
-  TopicMoves(ShardContext& context, Consumers& consumers, AutoCreate& definitions, QueueChanges& changes, const GroupMembers& members,
+  TopicMoves(ShardContext& context, Consumers& consumers, AutoCreate& definitions, QueueChanges& changes, GroupMembers& members,
              absl::AnyInvocable<void(Subscription&)> wake)
       : context_(context), consumers_(consumers), definitions_(definitions), changes_(changes), members_(members), wake_(std::move(wake)) {
     definitions_.CompareBy([this](Topic& own, const index::TopicDefinition& of_authority) { return Compare(own, of_authority); });
@@ -80,7 +79,6 @@ class TopicMoves {
     bool offered = false;       // it was told that the topic can leave
     absl::Duration next_join = -absl::InfiniteDuration();  // steady
     absl::btree_set<uint64_t> told;  // subscriptions with nothing left whose last progress was written anyhow
-    absl::btree_map<std::tuple<std::string, std::string, int32_t>, int64_t> pulled_from;  // the last offset, by group, client id and queue
   };
   // What waits for one topic, in those lines of held messages that are short enough to be read at once.
   struct HeldOfTopic {
@@ -135,7 +133,7 @@ class TopicMoves {
   Consumers& consumers_;
   AutoCreate& definitions_;
   QueueChanges& changes_;
-  const GroupMembers& members_;
+  GroupMembers& members_;
   absl::AnyInvocable<void(Subscription&)> wake_;
   absl::AnyInvocable<void(const Topic&, uint32_t)> tell_id_ = [](const Topic&, uint32_t) {};
   absl::AnyInvocable<bool(const Topic&)> hand_over_twin_ = [](const Topic&) { return true; };

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -65,12 +66,27 @@ bool HasEnded(const Subscription& place, const std::string& shard) {
          std::ranges::all_of(place.queues(), is_at_oldest) && std::ranges::any_of(place.queues(), was_cut);
 }
 
-// A deleted subscription takes its backlog with it, unless an operator brings it back or declares an earlier start.
+// Unless somebody has chosen a start, that is the group's creation. A deleted subscription takes its backlog with it.
 absl::Time StartOfFirstClient(const ShardContext& context, const index::GroupDefinition& group, uint32_t topic_id) {
-  const absl::Time since = index::TimeOfVersion(context.state.subscriptions().GenerationOf(group, topic_id));
   const index::SubscriptionDefinition* const stored = context.state.subscriptions().FindLive(group, topic_id);
-  if (stored == nullptr || (stored->origin != index::SubscriptionOrigin::kOperator && !stored->remains)) return since;
-  return std::min(since, std::max(group.created, stored->start));
+  if (stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator) return stored->start;
+  if (group.earliest_was_chosen) return absl::InfinitePast();
+  if (stored != nullptr && stored->remains) return group.created;
+  return index::TimeOfVersion(context.state.subscriptions().GenerationOf(group, topic_id));
+}
+
+// So a newcomer with a wider filter gets what its predecessor has lately skipped. Without a vacant place, that is most
+// likely the client that has run longest.
+void InheritSkipped(const std::vector<Subscription*>& others, const Subscription* taken, absl::Time now,
+                    Subscription& own) {
+  const auto rank = [taken](const Subscription* place) {
+    return std::tuple(place != taken, !place->instance->here, place->id);
+  };
+  const Subscription* const predecessor = std::ranges::min(others, {}, rank);
+  for (const auto& queue : own.queues()) {
+    if (const SubscribedQueue* const theirs = QueueIn(predecessor, queue->number))
+      queue->skipped = theirs->skipped.Recent(now);
+  }
 }
 
 }  // namespace
@@ -106,6 +122,7 @@ absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic,
   const absl::Time since = FollowsReaderOfDeletedTopic(own, taken) ? absl::InfinitePast() : absl::InfiniteFuture();
   if (!others.empty()) {
     GoBack(own, PossiblePredecessors(others, taken), taken, since);
+    if (instance->is_member) InheritSkipped(others, taken, context_.env.clock.Now(), own);
     ReleaseTakenPlaces(others);
   } else if (Subscription* const shared = consumers_.Find(name, topic_id)) {  // from before its change of mode
     GoBack(own, {shared}, nullptr, since);

@@ -56,6 +56,32 @@ const GroupMember* GroupMembers::Find(std::string_view group, std::string_view c
   return entry == found->second.members.end() ? nullptr : &entry->second.member;
 }
 
+bool GroupMembers::NoteBroadcasterPull(const std::string& group, std::string_view client_id, index::QueueId queue,
+                                       int64_t offset) {
+  const GroupMember* const member = Find(group, client_id);
+  if (member == nullptr || !member->is_broadcast) return false;
+  groups_[group].members.find(client_id)->second.pulled_from[queue] = offset;
+  broadcasting_.emplace(queue.topic_id, group);
+  return true;
+}
+
+std::optional<int64_t> GroupMembers::PulledFrom(const GroupMember& member, index::QueueId queue) const {
+  const auto& offsets = groups_.at(member.group).members.at(member.client.client_id).pulled_from;
+  const auto found = offsets.find(queue);
+  return found == offsets.end() ? std::nullopt : std::optional(found->second);
+}
+
+void GroupMembers::ForEachBroadcaster(const Topic& topic, absl::FunctionRef<void(const GroupMember&)> visit) const {
+  const uint32_t id = topic.definition.topic_id;
+  for (auto it = broadcasting_.lower_bound({id, ""}); it != broadcasting_.end() && it->first == id; ++it) {
+    ForEachOf(it->second, [&](const GroupMember& member) {
+      common::CountVisits(1);
+      if (member.is_broadcast && std::ranges::contains(member.topics, topic.definition.name, &GroupMember::Topic::name))
+        visit(member);
+    });
+  }
+}
+
 bool GroupMembers::Subscribes(std::string_view group, std::string_view topic) const {
   return SubscribesSince(group, topic) != absl::InfiniteFuture();
 }
@@ -152,6 +178,7 @@ std::vector<GroupMember> GroupMembers::Leave(uint64_t connection, std::string_vi
 }
 
 std::vector<GroupMember> GroupMembers::Sweep() {
+  absl::erase_if(broadcasting_, [this](const auto& reader) { return !Has(reader.second); });
   std::vector<GroupMember> silent;
   if (groups_.empty()) return silent;
   const int64_t now_ms = context_.NowMs();

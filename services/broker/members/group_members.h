@@ -67,6 +67,13 @@ class GroupMembers {
   bool IsInAnyGroup(std::string_view client_id) const { return memberships_.contains(client_id); }
   // Null: it is no member.
   const GroupMember* Find(std::string_view group, std::string_view client_id) const;
+  // A member in the mode BROADCASTING keeps its offsets to itself, so only its pulls show how far it is. Returns
+  // whether the client is such a member.
+  bool NoteBroadcasterPull(const std::string& group, std::string_view client_id, index::QueueId queue, int64_t offset);
+  // Returns the offset of its last pull at this leader.
+  std::optional<int64_t> PulledFrom(const GroupMember& member, index::QueueId queue) const;
+  // Visits those that read the topic, in the groups that have pulled from it.
+  void ForEachBroadcaster(const Topic& topic, absl::FunctionRef<void(const GroupMember&)> visit) const;
   // The clients of both kinds, for people. A second process with one id has kDuplicateIdMark.
   std::vector<std::string> ClientsOf(std::string_view group) const;
 
@@ -78,6 +85,7 @@ class GroupMembers {
     GroupMember member;
     absl::Time has_topics_since;
     std::optional<GroupMember> twin;  // an older connection with the same id that has sent a later heartbeat
+    absl::btree_map<index::QueueId, int64_t> pulled_from;
   };
   struct OfGroup {
     absl::btree_map<std::string, Entry> members;  // by client id
@@ -97,7 +105,8 @@ class GroupMembers {
   Groups groups_;
   absl::btree_multiset<std::string> memberships_;  // each client's id, once for each of its groups
   absl::btree_set<std::pair<uint64_t, std::string>>
-      joined_;                              // each connection with the groups that it has joined, until it leaves them
+      joined_;  // each connection with the groups that it has joined, until it leaves them
+  absl::btree_set<std::pair<uint32_t, std::string>> broadcasting_;  // topic id and group
   std::optional<uint64_t> earlier_groups_;  // while it gathers: the highest Group::number that an earlier leader knew
 };
 

@@ -120,6 +120,14 @@ void AwaitedMessages::Add(const ShardContext& context, const Subscription& reade
   }
 }
 
+void AwaitedMessages::AddBroadcasters(const GroupMembers& members, const Topic& topic) {
+  members.ForEachBroadcaster(topic, [&](const GroupMember& member) {
+    common::CountVisits(cursors_.size());
+    for (size_t i = 0; i < cursors_.size(); ++i)
+      cursors_[i] = std::min(cursors_[i], members.PulledFrom(member, topic.queues[from_ + i]->id).value_or(INT64_MAX));
+  });
+}
+
 absl::StatusOr<int64_t> AwaitedMessages::FirstIn(ShardContext& context, const Topic& topic, size_t queue) const {
   Queue& of = *topic.queues[queue];
   // A deleted topic has no readers, but comes back with them.

@@ -10,6 +10,7 @@
 #include "absl/time/time.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/subscription.h"
+#include "services/broker/members/group_members.h"
 
 // A message is *awaited* while somebody waits for it, and the server's limits of time and size remove no such message.
 // A queue loses messages only at its begin, so everything after its first awaited message stays too.
@@ -42,6 +43,8 @@ class AwaitedMessages {
 
   // Each reader of the topic must be added.
   void Add(const ShardContext& context, const Subscription& reader);
+  // Connected consumers in the mode BROADCASTING have no subscription, but wait for what they have not pulled.
+  void AddBroadcasters(const GroupMembers& members, const Topic& topic);
   // Whether a reader of this queue has gone back, or is new, since this object was made. Then all is awaited there.
   bool IsOutdated(const Topic& topic, size_t queue) const;
 

@@ -310,7 +310,7 @@ TEST_F(AbsentWorkerTest, ItsMessagesAreABacklogWhateverElseItsTopicGets) {
 
   ASSERT_TRUE(IsTight(Status().log));
   ASSERT_THAT(Status().overdue_backlogs, SizeIs(1));
-  EXPECT_TRUE(Status().overdue_backlogs.front().awaits_absent_consumer);
+  EXPECT_EQ(Status().overdue_backlogs.front().holder, OverdueBacklog::Holder::kAbsentConsumer);
   EXPECT_EQ(Work("refund"), 4);
   EXPECT_THAT(Overdue(), IsEmpty());
 }

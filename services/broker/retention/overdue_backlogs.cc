@@ -26,15 +26,17 @@ std::string CommandToRelease(const OverdueBacklog& backlog) {
   if (backlog.topic == index::DeadLetterTopicOf(backlog.group)) return absl::StrCat("fulmarctl dlq dismiss ", group);
   if (backlog.topic.starts_with(index::kRetryPrefix))
     return absl::StrCat("fulmarctl group reset-offset ", group, " --topic ", topic, " --to latest");
-  if (backlog.awaits_absent_consumer)
+  if (backlog.holder == OverdueBacklog::Holder::kAbsentConsumer)
     return absl::StrCat("fulmarctl subscription update ", group, " ", topic, " --from-members");
   return absl::StrCat("fulmarctl subscription delete ", group, " ", topic);
 }
 
 std::string SentenceAbout(const OverdueBacklog& backlog) {
+  const std::string way = backlog.holder == OverdueBacklog::Holder::kBroadcaster
+                              ? "stop its consumers that are behind"
+                              : absl::StrCat("run `", CommandToRelease(backlog), "`");
   return absl::StrCat("Group '", backlog.group, "' keeps ", common::BytesText(backlog.bytes), " of topic '",
-                      backlog.topic, "' beyond the retention. Let it catch up, or run `", CommandToRelease(backlog),
-                      "`.");
+                      backlog.topic, "' beyond the retention. Let it catch up, or ", way, ".");
 }
 
 }  // namespace
@@ -133,7 +135,7 @@ void OverdueBacklogs::CountSizes(uint32_t topic_id) {
 }
 
 void OverdueBacklogs::LookAtReaders(const Topic& topic) {
-  const OverdueBacklog all = Measure(topic, nullptr);
+  const OverdueBacklog all = Measure(topic, OwnerOf(topic), [](const Span&) { return 0; });
   if (topic.definition.retention.unconsumed == absl::ZeroDuration()) now_.bytes += all.bytes;
   if (topic.definition.deleted) return GoOn(absl::OkStatus());
   struct Seen {
@@ -144,8 +146,15 @@ void OverdueBacklogs::LookAtReaders(const Topic& topic) {
   const auto add = [this, seen](const Subscription& reader) {
     if (!Awaits(context_, reader)) return;
     seen->has_owner = seen->has_owner || ReadsForOwner(reader);
-    Note(Measure(*reader.topic, &reader), seen->topic);
+    Note(MeasureOf(reader), seen->topic);
   };
+  topics_.members().ForEachBroadcaster(topic, [&](const GroupMember& member) {
+    OverdueBacklog backlog = Measure(topic, member.group, [&](const Span& span) {
+      return topics_.members().PulledFrom(member, topic.queues[span.queue]->id).value_or(span.to);
+    });
+    backlog.holder = OverdueBacklog::Holder::kBroadcaster;
+    Note(std::move(backlog), seen->topic);
+  });
   const auto end = [this, seen, all](const Topic* /*still*/) {
     if (!all.group.empty() && !seen->has_owner) Note(all, seen->topic);
     if (all.group.empty() && seen->topic.largest.messages > 0) now_.topics.push_back(seen->topic);
@@ -154,14 +163,23 @@ void OverdueBacklogs::LookAtReaders(const Topic& topic) {
   consumers_.ForEachOfTopicInSlices(topic.definition.topic_id, life_.Bind(add), life_.Bind(end));
 }
 
-OverdueBacklog OverdueBacklogs::Measure(const Topic& topic, const Subscription* reader) {
-  const bool is_of_owner = reader == nullptr || ReadsForOwner(*reader);
-  OverdueBacklog backlog{.group = is_of_owner ? std::string(OwnerOf(topic)) : reader->group_name(),
-                         .topic = topic.definition.name};
+OverdueBacklog OverdueBacklogs::MeasureOf(const Subscription& reader) {
+  const auto first = [&](const Span& span) { return FirstAwaitedBy(context_, reader, span.queue); };
+  if (ReadsForOwner(reader)) return Measure(*reader.topic, OwnerOf(*reader.topic), first);
+  OverdueBacklog backlog = Measure(*reader.topic, reader.group_name(), first);
+  const auto is_for_absent = [&](const Span& span) {
+    return first(span) < span.to && AwaitsAbsentConsumer(context_, reader, span.queue);
+  };
+  if (std::ranges::any_of(spans_, is_for_absent)) backlog.holder = OverdueBacklog::Holder::kAbsentConsumer;
+  return backlog;
+}
+
+OverdueBacklog OverdueBacklogs::Measure(const Topic& topic, std::string_view group,
+                                        absl::FunctionRef<int64_t(const Span&)> first) {
+  OverdueBacklog backlog{.group = std::string(group), .topic = topic.definition.name};
   for (const Span& span : spans_) {
     const Queue& queue = *topic.queues[span.queue];
-    const int64_t own = reader == nullptr ? 0 : FirstAwaitedBy(context_, *reader, span.queue);
-    const int64_t from = std::max({span.from, queue.counters.min, own});
+    const int64_t from = std::max({span.from, queue.counters.min, first(span)});
     common::CountVisits(1);
     if (from >= span.to) continue;
     common::CountVisits(4 * common::kVisitsPerLookUp);
@@ -169,7 +187,6 @@ OverdueBacklog OverdueBacklogs::Measure(const Topic& topic, const Subscription* 
     context_.state.ReportDamage(bytes.status());
     backlog.messages += static_cast<uint64_t>(span.to - from);
     backlog.bytes += bytes.value_or(0);
-    if (!is_of_owner && AwaitsAbsentConsumer(context_, *reader, span.queue)) backlog.awaits_absent_consumer = true;
   }
   return backlog;
 }

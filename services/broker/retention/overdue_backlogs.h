@@ -5,10 +5,12 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/container/btree_map.h"
 #include "absl/functional/any_invocable.h"
+#include "absl/functional/function_ref.h"
 #include "services/broker/api/overdue_backlog.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/consumers.h"
@@ -72,8 +74,9 @@ class OverdueBacklogs {
   absl::Status LookAtQueue(const Topic& topic, size_t number, const AwaitedMessages& awaited);
   void CountSizes(uint32_t topic_id);
   void LookAtReaders(const Topic& topic);
-  // Without a reader, it measures all overdue messages of the topic.
-  OverdueBacklog Measure(const Topic& topic, const Subscription* reader);
+  OverdueBacklog MeasureOf(const Subscription& reader);
+  // Measures the topic's overdue messages from the `first` offset in each queue.
+  OverdueBacklog Measure(const Topic& topic, std::string_view group, absl::FunctionRef<int64_t(const Span&)> first);
   void Note(OverdueBacklog backlog, OfTopic& of_topic);
   void End();
   DiskClaims Claims() const;

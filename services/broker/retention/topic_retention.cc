@@ -107,6 +107,7 @@ void TopicRetention::FindCursors(const Topic& topic, size_t from, size_t to,
                                  absl::AnyInvocable<void(const Topic*, const Cursors&) &&> then) {
   const auto cursors = std::make_shared<Cursors>(Cursors{.from = from, .awaited = AwaitedMessages(topic, from, to)});
   if (topic.definition.deleted) return std::move(then)(&topic, *cursors);
+  cursors->awaited.AddBroadcasters(members_, topic);
   // For --keep-unconsumed, a broadcast client that is gone counts for as long as newcomers would begin at its place.
   const auto add = [&context = context_, cursors, from, to](const Subscription& reader) {
     if (!reader.in_use() || (reader.instance != nullptr && !reader.instance->here && !reader.succession->counts()))

@@ -24,16 +24,18 @@ namespace fulmar::broker {
 // not held for long. Leader only.
 class TopicRetention {
  public:
-  TopicRetention(ShardContext& context, Consumers& consumers, ProgressFlusher& progress, const TopicReaders& readers,
-                 Removals& removals, RetentionPause& pause)
+  TopicRetention(ShardContext& context, Consumers& consumers, const GroupMembers& members, ProgressFlusher& progress,
+                 const TopicReaders& readers, Removals& removals, RetentionPause& pause)
       : context_(context),
         consumers_(consumers),
+        members_(members),
         progress_(progress),
         readers_(readers),
         removals_(removals),
         pause_(pause) {}
 
   void Start();
+  const GroupMembers& members() const { return members_; }
 
   // Whether the topic has limits of its own, or copies from a time when one had. If none has, segments go as a whole.
   bool HasOwnRules(const Topic& topic) const;
@@ -87,6 +89,7 @@ class TopicRetention {
 
   ShardContext& context_;
   Consumers& consumers_;
+  const GroupMembers& members_;
   ProgressFlusher& progress_;
   const TopicReaders& readers_;
   Removals& removals_;

@@ -13,7 +13,8 @@ LOSSES = ("expired", "dropped", "removed", "compacted", "unexplained")
 PARTS = ("acknowledged", "waiting", "filtered", "skipped", "dead", "handedBack", *LOSSES)
 # What `group why` says when it knows no better. The year's listeners never hang, and even slow ones move.
 NO_CAUSES = {"stalled", "too_slow", "behind", "falling_behind", "catching_up", "measuring", "untracked"}
-OVERDUE = ("backlog_overdue", "absent_consumer_overdue")  # of a group that holds messages beyond the retention
+# The problems of a group that holds messages beyond the retention.
+OVERDUE = ("backlog_overdue", "absent_consumer_overdue", "broadcaster_overdue")
 STALL_SECONDS = 45  # clients ask for routes and send heartbeats every 30 s
 HIDDEN_SECONDS = 15  # a classic consumer's failure is in no lag while it waits for its retry
 LONGEST_SECONDS = 300  # twice the two minutes for which a filter can hold a group up, and a stall

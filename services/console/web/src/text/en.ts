@@ -312,6 +312,7 @@ export const en = {
     more_topics: "Messages need attention",
     backlog_overdue: "A backlog outlasts the retention",
     absent_consumer_overdue: "Messages for an absent consumer outlast the retention",
+    broadcaster_overdue: "A broadcasting consumer is behind the retention",
     retries_overdue: "Retries outlast the retention",
     dead_letters_overdue: "Dead letters outlast the retention",
     parked_transactions: "Transactions wait",

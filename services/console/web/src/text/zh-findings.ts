@@ -205,6 +205,10 @@ export const findings: Record<string, [string, string]> = {
     "{group} 有消息在等待一个已离线的消费者，因此 {topic} 中有 {messages} 条消息（{size}）在超出保留期限后仍被保留。",
     "请重新启动该消费者。如果它已永久下线，可执行 `fulmarctl subscription update {group} {topic} --from-members` 释放其消息。",
   ],
+  broadcaster_overdue: [
+    "{group} 的一个 BROADCASTING 消费者尚未拉取 {topic} 中的 {messages} 条消息（{size}），因此它们在超出保留期限后仍被保留。",
+    "请检查是否有监听器卡住。该消费者拉取这些消息或被停止后，消息即被释放。",
+  ],
   retries_overdue: [
     "{group} 尚未处理完较早的重试消息，因此这些消息（{size}）在超出保留期限后仍被保留。",
     "请启动或增加消费者。如果不再需要，可执行 `fulmarctl group reset-offset {group} --topic {topic} --to latest` 将其释放。",

@@ -263,6 +263,7 @@ export const zh: typeof en = {
     more_topics: "消息需要处理",
     backlog_overdue: "积压超出保留期限",
     absent_consumer_overdue: "等待已离线消费者的消息超出保留期限",
+    broadcaster_overdue: "广播消费者的积压超出保留期限",
     retries_overdue: "重试消息超出保留期限",
     dead_letters_overdue: "死信超出保留期限",
     parked_transactions: "事务待处理",
