@@ -58,7 +58,7 @@ def _(context):
     until(lambda: f"{OVERDUE}{{" not in server.http("/metrics")[1], SECONDS, "the metric goes")
 
 
-@case("awaited: a BROADCASTING consumer keeps what it has not fetched for as long as it is connected", gate=True)
+@case("awaited: a BROADCASTING consumer keeps what it has not fetched for as long as it is connected")
 def _(context):
     server = context.server(*QUICK)
     server.ctl("topic", "create", "t", "--queues", 1)
@@ -71,6 +71,12 @@ def _(context):
     same([one.body for one in slow.consume(1)], [b"precious"])
     slow.poll()
     until(lambda: "one of its BROADCASTING consumers" in health(server), SECONDS, "the group is named")
+    same(first_offset(server, "t"), 0)
+    server.stop()
+    server.start()
+    stuck = Member(server, "g", ["t"], "stuck", broadcast=True)
+    outlive_retention(server)
+    until(lambda: "one of its BROADCASTING consumers" in health(server), SECONDS, "the next leader names it")
     same(first_offset(server, "t"), 0)
     stuck.leave()
     until(lambda: first_offset(server, "t") == 1, SECONDS, "the message goes")

@@ -35,6 +35,12 @@ def work(server, tag, count):
     return sorted(got)
 
 
+def run_worker(server, tags):
+    """Returns the sorted bodies that a member has finished in one run."""
+    printed = server.ctl("receive", "t", "--group", "g", "--tag", tags, "--wait", "1s", "--exec", "cat; echo")
+    return sorted(printed.split())
+
+
 def lag(server):
     return server.json("group", "describe", "g")["lag"]
 
@@ -88,10 +94,6 @@ def _(context):
 
 @case("late filters: a broadcast client's successor gets the tag that it adds, and nothing twice", gate=True)
 def _(context):
-    def run_worker(server, tags):
-        printed = server.ctl("receive", "t", "--group", "g", "--tag", tags, "--wait", "1s", "--exec", "cat; echo")
-        return sorted(printed.split())
-
     for kind in ("normal", "fifo"):
         server = context.server()
         server.ctl("topic", "create", "t", "--type", kind, "--queues", 1)
@@ -119,6 +121,22 @@ def _(context):
     old.leave()
 
     same([one.body for one in Member(server, "g", {"t": "p || r"}, "new").consume(2)], [b"r1", b"r2"])
+
+
+@case("late filters: after more than a day, health has the count for a broadcast group too", gate=True)
+def _(context):
+    clock = Clock(context)
+    server = context.server(environment=clock.environment)
+    server.ctl("topic", "create", "t", "--queues", 1)
+    server.ctl("group", "create", "g", "--mode", "broadcast")
+    store_tagged(server, "r1", "r2", "p1")
+    same(run_worker(server, "p"), ["p1"])
+    clock.set_ahead(27 * HOUR)
+
+    with script(server, "--tag", "p || r", "--exec", "true"):
+        [problem] = until(lambda: problems(server, "filter_missed"), SECONDS, "health names them")
+
+    same(problem["arguments"]["messages"], "2")
 
 
 @case("late filters: after more than a day, health has the count and the command", gate=True)

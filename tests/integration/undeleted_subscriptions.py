@@ -4,7 +4,7 @@ import json
 import signal
 import time
 
-from classic_consumer import Member
+from classic_consumer import FIRST, Member
 from harness import case, check, same, until
 from kept_messages import QUICK, SECONDS, first_offset, outlive_retention
 from retry_owners import lags, with_retries
@@ -123,6 +123,12 @@ def _(context):
     for group, wanted in (("plain", middle + new), ("earliest", everything), ("declared", everything), ("latest", new)):
         lines = server.ctl("--output", "json", "receive", "t", "--group", group, "--max", 9, "--wait", "1s")
         same(sorted(json.loads(line)["body"] for line in lines.splitlines()), sorted(wanted), group)
+    server.ctl("group", "create", "classic", "--mode", "broadcast")
+    same(len(Member(server, "classic", ["t"], start=FIRST).consume(len(everything))), len(everything))
+    server.ctl("topic", "create", "state", "--compact", "on")
+    server.ctl("send", "state", "value", "--key", "k")
+    server.ctl("group", "create", "cache", "--mode", "broadcast")
+    same([one["body"] for one in server.receive("state", "cache", 1)], ["value"])
 
 
 @case("undelete: the subscription of a broadcast group, or of one that selects channels, comes back too", gate=True)

@@ -209,6 +209,12 @@ std::string TableOf(const std::map<std::string, Listener>& listeners) {
   return Table({"CLIENT", "CONNECTED", "LAG", "IN FLIGHT", "RETRY", "OLDEST UNCONSUMED"}, rows);
 }
 
+std::string StartOfGroupText(const admin::v1::Group& group) {
+  const std::string created = absl::StrCat("its creation, ", TimeText(TimeOf(group.created())));
+  if (group.from() == admin::v1::START_FROM_LATEST) return absl::StrCat(FromText(group.from()), " (", created, ")");
+  return group.mode() == admin::v1::CONSUME_MODE_BROADCAST && !group.earliest_was_chosen() ? created : std::string(FromText(group.from()));
+}
+
 absl::Status Describe(Session& session, const std::string& name, bool json) {
   admin::v1::DescribeGroupRequest request;
   request.set_name(name);
@@ -253,7 +259,7 @@ absl::Status Describe(Session& session, const std::string& name, bool json) {
             << (HasChosenChannels(group) ? absl::StrCat("Channels      ", ChannelsText(group.channels()), "\n") : "")
             << "Delivers      " << (group.suspended() ? "no: suspended, go on with `group resume`" : "yes") << "\n"
             << "Quota         " << QuotaText(group.quota()) << "\n"
-            << "Starts from   " << FromText(group.from()) << (group.from() == admin::v1::START_FROM_LATEST ? absl::StrCat(" (its creation, ", TimeText(TimeOf(group.created())), ")") : "") << "\n"
+            << "Starts from   " << StartOfGroupText(group) << "\n"
             << "Max attempts  " << group.max_attempts() << "\n"
             << "Retry delays  " << absl::StrJoin(delays, " ") << "\n"
             << "Created       " << TimeText(TimeOf(group.created())) << "\n"

@@ -39,6 +39,18 @@ absl::Status NotAnnounced(const std::string& group) {
 
 bool EachGetsAll(const Group& group) { return group.definition.mode == index::ConsumeMode::kBroadcast; }
 
+// The first client of a broadcast group may choose the start, unless an operator has. Its heartbeat does not say which
+// time it asks for, so it begins at the oldest message then, too.
+bool AsksForHistory(const ShardContext& context, const Consumers& consumers, const GroupMember& member,
+                    const Group& group, const Topic& topic) {
+  if (member.begins != GroupMember::Begins::kAtOldest && member.begins != GroupMember::Begins::kAtTime) return false;
+  const uint32_t topic_id = topic.definition.topic_id;
+  const auto* const stored = context.state.subscriptions().FindLive(group.definition, topic_id);
+  if (stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator) return false;
+  return group.definition.from != index::StartFrom::kLatest &&
+         !consumers.IsRead(topic_id, [&group](const Subscription& one) { return one.group == &group; });
+}
+
 LentQueue LentTo(const Group& group, const QueueName& name, const ClientRef& client) {
   return {group.definition.name, name.topic, name.queue,
           EachGetsAll(group) ? BroadcastInstances::IdOf(client.client_id) : 0};
@@ -121,7 +133,15 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, con
   if (SubscribedQueue* const known = Find(group, *queue, client); known != nullptr) return known;
   if (EachGetsAll(group) && members_.Find(group.definition.name, client.client_id) == nullptr)
     return NotAnnounced(group.definition.name);
+  const bool wants_history =
+      EachGetsAll(group) &&
+      AsksForHistory(context_, consumers_, *members_.Find(group.definition.name, client.client_id), group, topic);
   FULMAR_ASSIGN_OR_RETURN(Subscription* const subscription, delivery_.Enter(group, topic, client));
+  for (const auto& own : subscription->queues()) {
+    if (!wants_history || own->progress.cursor() <= own->queue.counters.min) continue;
+    own->ResetTo(context_, own->queue.counters.min);
+    changes_.Changed(*own);
+  }
   consumers_.OfferStart(*subscription, AskedBy(group.definition.name, client));
   return &consumers_.QueueOf(*subscription, name.queue);
 }

@@ -66,26 +66,24 @@ bool HasEnded(const Subscription& place, const std::string& shard) {
          std::ranges::all_of(place.queues(), is_at_oldest) && std::ranges::any_of(place.queues(), was_cut);
 }
 
-// Unless somebody has chosen a start, that is the group's creation. A deleted subscription takes its backlog with it.
-absl::Time StartOfFirstClient(const ShardContext& context, const index::GroupDefinition& group, uint32_t topic_id) {
-  const index::SubscriptionDefinition* const stored = context.state.subscriptions().FindLive(group, topic_id);
+// Unless somebody has chosen a start, that is the group's creation. A compacted topic's old messages are its state.
+absl::Time StartOfFirstClient(const ShardContext& context, const index::GroupDefinition& group, const Topic& topic) {
+  const auto* const stored = context.state.subscriptions().FindLive(group, topic.definition.topic_id);
   if (stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator) return stored->start;
-  if (group.earliest_was_chosen) return absl::InfinitePast();
-  if (stored != nullptr && stored->remains) return group.created;
-  return index::TimeOfVersion(context.state.subscriptions().GenerationOf(group, topic_id));
+  const bool wants_all = group.earliest_was_chosen || topic.definition.retention.latest_of_key;
+  return wants_all && group.from != index::StartFrom::kLatest ? absl::InfinitePast() : group.created;
 }
 
-// So a newcomer with a wider filter gets what its predecessor has lately skipped. Without a vacant place, that is most
+// So a newcomer with a wider filter gets what its predecessor has skipped. Without a vacant place, that is most
 // likely the client that has run longest.
-void InheritSkipped(const std::vector<Subscription*>& others, const Subscription* taken, absl::Time now,
-                    Subscription& own) {
+void InheritSkipped(const std::vector<Subscription*>& others, const Subscription* taken, Subscription& own) {
   const auto rank = [taken](const Subscription* place) {
     return std::tuple(place != taken, !place->instance->here, place->id);
   };
   const Subscription* const predecessor = std::ranges::min(others, {}, rank);
   for (const auto& queue : own.queues()) {
     if (const SubscribedQueue* const theirs = QueueIn(predecessor, queue->number))
-      queue->skipped = theirs->skipped.Recent(now);
+      queue->skipped = SkippedMessages::Decode(theirs->skipped.Encode());
   }
 }
 
@@ -122,12 +120,12 @@ absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic,
   const absl::Time since = FollowsReaderOfDeletedTopic(own, taken) ? absl::InfinitePast() : absl::InfiniteFuture();
   if (!others.empty()) {
     GoBack(own, PossiblePredecessors(others, taken), taken, since);
-    if (instance->is_member) InheritSkipped(others, taken, context_.env.clock.Now(), own);
+    if (instance->is_member) InheritSkipped(others, taken, own);
     ReleaseTakenPlaces(others);
   } else if (Subscription* const shared = consumers_.Find(name, topic_id)) {  // from before its change of mode
     GoBack(own, {shared}, nullptr, since);
   } else {
-    GoBack(own, {}, nullptr, std::min(since, StartOfFirstClient(context_, group.definition, topic_id)));
+    GoBack(own, {}, nullptr, std::min(since, StartOfFirstClient(context_, group.definition, topic)));
   }
   return &own;
 }

@@ -198,14 +198,6 @@ void SkippedMessages::ForgetBelow(int64_t offset) {
   if (!spans_.empty()) spans_.front().begin = std::max(spans_.front().begin, offset);
 }
 
-SkippedMessages SkippedMessages::Recent(absl::Time now) const {
-  SkippedMessages recent;
-  recent.filters_ = filters_;
-  std::ranges::copy_if(spans_, std::back_inserter(recent.spans_),
-                       [now](const Span& span) { return IsRecentSkip(span.skipped_s, absl::ToUnixSeconds(now)); });
-  return recent;
-}
-
 int64_t SkippedMessages::MayGoBackTo(absl::Time now) const {
   const int64_t now_s = absl::ToUnixSeconds(now);
   const auto first =

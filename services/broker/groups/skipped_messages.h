@@ -68,9 +68,6 @@ class SkippedMessages {
   // The queue has no messages below `offset` any more.
   void ForgetBelow(int64_t offset);
 
-  // Returns only the spans of the last day, for another reader.
-  SkippedMessages Recent(absl::Time now) const;
-
   bool empty() const { return spans_.empty() && !filters_of_removed_ && ended_.empty(); }
   bool has_skipped() const { return !spans_.empty(); }
   // The lowest offset to which the group may still go back for a filter, or INT64_MAX. It looks at a few dozen spans at

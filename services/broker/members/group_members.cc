@@ -45,9 +45,7 @@ bool GroupMembers::Gathers(std::string_view group) const { return context_.NowMs
 
 bool GroupMembers::MayHave(const Group& group) const { return Has(group.definition.name) || IsNewTo(group); }
 
-bool GroupMembers::IsNewTo(const Group& group) const {
-  return group.definition.created < started_ && context_.NowMs() < GatheredMs() + times::kNextCallMs;
-}
+bool GroupMembers::IsNewTo(const Group& group) const { return group.definition.created < started_ && IsNew(); }
 
 const GroupMember* GroupMembers::Find(std::string_view group, std::string_view client_id) const {
   const auto found = groups_.find(group);
@@ -66,9 +64,9 @@ bool GroupMembers::NoteBroadcasterPull(const std::string& group, std::string_vie
 }
 
 std::optional<int64_t> GroupMembers::PulledFrom(const GroupMember& member, index::QueueId queue) const {
-  const auto& offsets = groups_.at(member.group).members.at(member.client.client_id).pulled_from;
-  const auto found = offsets.find(queue);
-  return found == offsets.end() ? std::nullopt : std::optional(found->second);
+  const Entry& entry = groups_.at(member.group).members.at(member.client.client_id);
+  if (const auto found = entry.pulled_from.find(queue); found != entry.pulled_from.end()) return found->second;
+  return entry.may_have_pulled_elsewhere ? std::optional<int64_t>(0) : std::nullopt;
 }
 
 void GroupMembers::ForEachBroadcaster(const Topic& topic, absl::FunctionRef<void(const GroupMember&)> visit) const {
@@ -146,6 +144,13 @@ void GroupMembers::Join(GroupMember member) {
   known.member = std::move(member);
   if (!changed) return;
   known.has_topics_since = context_.env.clock.Now();
+  if (is_new && known.member.is_broadcast && IsNew()) {  // One whose listener hangs pulls no more.
+    known.may_have_pulled_elsewhere = true;
+    for (const GroupMember::Topic& named : known.member.topics) {
+      if (const Topic* const topic = context_.state.FindTopic(named.name))
+        broadcasting_.emplace(topic->definition.topic_id, name);
+    }
+  }
   group.others = FindOthers(name)[name];
   Tell(name);
 }

@@ -57,6 +57,8 @@ class GroupMembers {
   // The same, or this leader is so new that members may not have announced themselves yet.
   bool MayHave(const Group& group) const;
   bool IsNewTo(const Group& group) const;
+  // Members of an earlier leader may still announce themselves.
+  bool IsNew() const { return context_.NowMs() < GatheredMs() + times::kNextCallMs; }
   bool Subscribes(std::string_view group, std::string_view topic) const;
   // Since when the first of the present members has named the topic. Infinite future: none does.
   absl::Time SubscribesSince(std::string_view group, std::string_view topic) const;
@@ -70,9 +72,9 @@ class GroupMembers {
   // A member in the mode BROADCASTING keeps its offsets to itself, so only its pulls show how far it is. Returns
   // whether the client is such a member.
   bool NoteBroadcasterPull(const std::string& group, std::string_view client_id, index::QueueId queue, int64_t offset);
-  // Returns the offset of its last pull at this leader.
+  // Returns the offset of its last pull at this leader. Before that, it is 0 if the member may be from an earlier one.
   std::optional<int64_t> PulledFrom(const GroupMember& member, index::QueueId queue) const;
-  // Visits those that read the topic, in the groups that have pulled from it.
+  // Visits those that read the topic.
   void ForEachBroadcaster(const Topic& topic, absl::FunctionRef<void(const GroupMember&)> visit) const;
   // The clients of both kinds, for people. A second process with one id has kDuplicateIdMark.
   std::vector<std::string> ClientsOf(std::string_view group) const;
@@ -86,6 +88,7 @@ class GroupMembers {
     absl::Time has_topics_since;
     std::optional<GroupMember> twin;  // an older connection with the same id that has sent a later heartbeat
     absl::btree_map<index::QueueId, int64_t> pulled_from;
+    bool may_have_pulled_elsewhere = false;
   };
   struct OfGroup {
     absl::btree_map<std::string, Entry> members;  // by client id

@@ -121,6 +121,7 @@ void AwaitedMessages::Add(const ShardContext& context, const Subscription& reade
 }
 
 void AwaitedMessages::AddBroadcasters(const GroupMembers& members, const Topic& topic) {
+  if (topic.definition.has_broadcasters && members.IsNew()) std::ranges::fill(cursors_, 0);
   members.ForEachBroadcaster(topic, [&](const GroupMember& member) {
     common::CountVisits(cursors_.size());
     for (size_t i = 0; i < cursors_.size(); ++i)
