@@ -2,6 +2,7 @@
 
 import json
 import re
+import signal
 
 import classic_consumer as classic
 from classic_client import Client
@@ -236,6 +237,34 @@ def _(context):
     server.ctl("receive", "t", "--group", "g", "--tag", "r", "--wait", "1s", "--exec", "true")
 
     check_absent_worker_is_named(server, lag_meanwhile=0)
+
+
+@case("late filters: what a pull consumer's filter skips leaves the lag, also across a crash", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--type", "normal", "--queues", 1)
+    server.ctl("group", "create", "g", "--from", "earliest")
+    member = Consumer(server, "g", {"t": "p"}, lite=True).heartbeat()
+    store_tagged(server, "p1", "x1", "x2")
+    pulled = member.pull("t", member.take("t"))
+    same((offsets(pulled.messages), member.pull("t", pulled.next).next, lag(server)), ([0], 3, 3))
+    member.save("t", 1)
+    member.pull("t", 3)
+    same(lag(server), 0)
+    await_stored_progress()
+    store_tagged(server, "x3", "x4")
+    server.stop(signal.SIGKILL)
+    server.start()
+
+    member = Consumer(server, "g", {"t": "p"}, lite=True).heartbeat()
+    store_tagged(server, "x5")
+    same(member.pull("t", 5).next, 6)
+    member.save("t", 1)
+
+    same(lag(server), 0)
+    member.topics["t"] = "p || x"
+    member.heartbeat()
+    until(lambda: lag(server) == 5, SECONDS, "a wider filter still gets them")
 
 
 @case("late filters: after a restart, Go's push consumer gets nothing that its SQL filter refuses", gate=True)

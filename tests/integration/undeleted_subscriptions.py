@@ -107,7 +107,7 @@ def _(context):
     same(received(server, 2), waiting, "after somebody has created the name again")
 
 
-@case("subscriptions: the first client of a broadcast group begins at a start that was chosen", gate=True)
+@case("subscriptions: the clients of a broadcast group begin at a start that was chosen", gate=True)
 def _(context):
     server = context.server()
     server.ctl("topic", "create", "t")
@@ -124,11 +124,15 @@ def _(context):
         lines = server.ctl("--output", "json", "receive", "t", "--group", group, "--max", 9, "--wait", "1s")
         same(sorted(json.loads(line)["body"] for line in lines.splitlines()), sorted(wanted), group)
     server.ctl("group", "create", "classic", "--mode", "broadcast")
-    same(len(Member(server, "classic", ["t"], start=FIRST).consume(len(everything))), len(everything))
+    server.ctl("receive", "t", "--group", "classic", "--wait", "1s")
+    for client in ("first", "second"):
+        got = Member(server, "classic", ["t"], client, start=FIRST).consume(len(everything))
+        same(sorted(one.body.decode() for one in got), sorted(everything), client)
     server.ctl("topic", "create", "state", "--compact", "on")
     server.ctl("send", "state", "value", "--key", "k")
     server.ctl("group", "create", "cache", "--mode", "broadcast")
-    same([one["body"] for one in server.receive("state", "cache", 1)], ["value"])
+    for _client in range(2):
+        same([one["body"] for one in server.receive("state", "cache", 1)], ["value"])
 
 
 @case("undelete: the subscription of a broadcast group, or of one that selects channels, comes back too", gate=True)

@@ -14,7 +14,7 @@ COLUMNS = {
     JAVA: "`DefaultMQPushConsumer` of the classic Java client, with a concurrent listener",
     GO: "The push consumer of the classic Go client",
     ORDERED: "`DefaultMQPushConsumer` with an orderly listener",
-    LITE: "`DefaultLitePullConsumer`, with `subscribe`. Messages that were skipped stay in its lag until it gets the next one of their queue",
+    LITE: "`DefaultLitePullConsumer`, with `subscribe`",
     MIXED: "One group with a gRPC push consumer and a classic Java one",
 }
 

@@ -39,16 +39,31 @@ absl::Status NotAnnounced(const std::string& group) {
 
 bool EachGetsAll(const Group& group) { return group.definition.mode == index::ConsumeMode::kBroadcast; }
 
-// The first client of a broadcast group may choose the start, unless an operator has. Its heartbeat does not say which
-// time it asks for, so it begins at the oldest message then, too.
-bool AsksForHistory(const ShardContext& context, const Consumers& consumers, const GroupMember& member,
-                    const Group& group, const Topic& topic) {
+// A new client of a broadcast group may ask for older messages, unless an operator has chosen the start.
+bool AsksForHistory(const ShardContext& context, const GroupMember& member, const Group& group, const Topic& topic) {
   if (member.begins != GroupMember::Begins::kAtOldest && member.begins != GroupMember::Begins::kAtTime) return false;
-  const uint32_t topic_id = topic.definition.topic_id;
-  const auto* const stored = context.state.subscriptions().FindLive(group.definition, topic_id);
+  const auto* const stored = context.state.subscriptions().FindLive(group.definition, topic.definition.topic_id);
   if (stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator) return false;
-  return group.definition.from != index::StartFrom::kLatest &&
-         !consumers.IsRead(topic_id, [&group](const Subscription& one) { return one.group == &group; });
+  return group.definition.from != index::StartFrom::kLatest;
+}
+
+// The last leader may have ended before it stored what it had skipped last, while the member has gone on to `offset`.
+void SkipWhatWasPulledElsewhere(ShardContext& context, SubscribedQueue& queue, int64_t offset) {
+  constexpr size_t kMostEntries = 4096;
+  const int64_t cursor = queue.progress.cursor();
+  if (offset <= cursor || cursor != queue.skipped.last_run().end) return;
+  const auto entries = context.state.index().Read(queue.queue.id, cursor, offset, kMostEntries);
+  for (const index::QueueEntry& entry : entries.value_or(std::vector<index::QueueEntry>())) {
+    common::CountVisits(1);
+    if (!queue.subscription.takers.AllRefuse({.tag_hash = entry.tag_hash})) return;
+    queue.progress.NotePassedOver(entry.offset, index::Outcome::kFiltered);
+    queue.NoteSkipped(entry.offset, {.tag_hash = entry.tag_hash}, /*reader=*/nullptr, context.env.clock.Now());
+  }
+}
+
+// Such a member saves only the offsets of messages that it has got.
+bool IsPullConsumer(const PullCommand& pull) {
+  return !pull.client.remembers_offset && pull.filter_is == PullCommand::FilterIs::kOfMember;
 }
 
 LentQueue LentTo(const Group& group, const QueueName& name, const ClientRef& client) {
@@ -133,14 +148,14 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, con
   if (SubscribedQueue* const known = Find(group, *queue, client); known != nullptr) return known;
   if (EachGetsAll(group) && members_.Find(group.definition.name, client.client_id) == nullptr)
     return NotAnnounced(group.definition.name);
-  const bool wants_history =
-      EachGetsAll(group) &&
-      AsksForHistory(context_, consumers_, *members_.Find(group.definition.name, client.client_id), group, topic);
   FULMAR_ASSIGN_OR_RETURN(Subscription* const subscription, delivery_.Enter(group, topic, client));
-  for (const auto& own : subscription->queues()) {
-    if (!wants_history || own->progress.cursor() <= own->queue.counters.min) continue;
-    own->ResetTo(context_, own->queue.counters.min);
-    changes_.Changed(*own);
+  if (EachGetsAll(group) &&
+      AsksForHistory(context_, *members_.Find(group.definition.name, client.client_id), group, topic)) {
+    for (const auto& own : subscription->queues()) {
+      Loan& loan = loans_[KeyOf(*own)];
+      loan.chooses = own->queue.counters.next;
+      loan.until_ms = context_.NowMs();
+    }
   }
   consumers_.OfferStart(*subscription, AskedBy(group.definition.name, client));
   return &consumers_.QueueOf(*subscription, name.queue);
@@ -195,6 +210,12 @@ void MemberQueues::BeginAt(SubscribedQueue& queue, Loan* loan, const ClientRef& 
   Subscription& place = queue.subscription;
   const std::optional<int64_t> end = loan == nullptr ? std::nullopt : std::exchange(loan->chooses, std::nullopt);
   if (!end && !place.start_choice.is_open()) return KeepPlace(queue);
+  if (end && place.instance != nullptr) {  // It begins at the earlier one of its choice and its place.
+    const int64_t own = std::max(offset, queue.queue.counters.min);
+    if (own > queue.progress.cursor()) return Moved(queue, ResetFence::Old());
+    if (own < queue.progress.cursor()) queue.ResetTo(context_, own);
+    return changes_.Changed(queue);
+  }
   const AskedStart asked = AskedBy(place.group_name(), client);
   if (place.start_choice.is_open()) {
     // A tool that saves an offset says nothing about the other queues.
@@ -246,8 +267,8 @@ absl::StatusOr<int64_t> MemberQueues::Take(Group& group, const QueueName& name, 
   loan.reader.clear();
   loan.given_to = std::max(loan.given_to, queue->progress.cursor());
   FULMAR_RETURN_IF_ERROR(Lend(*queue, loan, client, times::kLoanMs));
-  loan.chooses.reset();
-  if (queue->subscription.start_choice.is_open()) {
+  const bool was_choosing = std::exchange(loan.chooses, std::nullopt).has_value();
+  if (queue->subscription.start_choice.is_open() || (was_choosing && EachGetsAll(group))) {
     loan.chooses = queue->queue.counters.next;
     loan.given_to = INT64_MAX;
     return NoOffset(group.definition.name, name);
@@ -272,6 +293,10 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   // Such a library means no seek: it is late, or another member has gone on meanwhile.
   if (client.remembers_offset && place < cursor && members_.MayHave(group)) return false;
   if (place < cursor && place <= queue->loan.pulled_to() && queue->loan.IsInLeap(place)) return false;
+  // A pull consumer repeats the offset after its last message, although the cursor has passed what was skipped since.
+  if (place < cursor && place >= queue->skipped.last_run().begin && cursor <= queue->skipped.last_run().end &&
+      members_.MayHave(group))
+    return false;
   // Late words of a member whose queue has gone to receivers.
   if (!queue->loan.IsLent(context_) &&
       (queue->progress.flights() > 0 || (place < cursor && !clients_.MembersOf(group.definition.name).empty()))) {
@@ -387,6 +412,8 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   Loan& loan = loans_[KeyOf(*own)];
   if (skips_by_default) loan.chooses = pull.offset;
   if (pull.offset != own->loan.pulled_to()) own->loan.leap_ = {};
+  if (own->loan.pulled_to() < 0 && !pull.client.remembers_offset && !loan.fence)
+    SkipWhatWasPulledElsewhere(context_, *own, pull.offset);
   if (!pull.lacks_place && IsFromElsewhere(*own, pull.client, pull.offset)) Moved(*own);
   loan.given_to = std::max(loan.given_to, own->progress.cursor());
   FULMAR_RETURN_IF_ERROR(Lend(*own, loan, pull.client,
@@ -437,6 +464,14 @@ void MemberQueues::Answered(SubscribedQueue& queue, const PullCommand& pull, con
   }
   if (loan.client_id != client.client_id || loan.waits) return;
   queue.loan.NoteAnswer(outcome.next_offset);
+  // With a rare filter, all other messages would stay in the lag, and the retention would keep them.
+  const index::OffsetRange skipped = queue.skipped.last_run();
+  const int64_t cursor = queue.progress.cursor();
+  if (IsPullConsumer(pull) && !loan.fence && queue.progress.flights() == 0 && skipped.begin <= cursor &&
+      cursor < skipped.end) {
+    queue.progress.Commit(skipped.end);
+    changes_.Changed(queue);
+  }
   if (!outcome.messages.empty()) loan.fetched_to = outcome.messages.back().offset + 1;
   if (outcome.messages.empty() && outcome.next_offset == loan.stopped_at && !queue.loan.IsLent(context_)) return;
   // After an empty answer, a member that still has the queue asks again at once.

@@ -66,12 +66,16 @@ bool HasEnded(const Subscription& place, const std::string& shard) {
          std::ranges::all_of(place.queues(), is_at_oldest) && std::ranges::any_of(place.queues(), was_cut);
 }
 
-// Unless somebody has chosen a start, that is the group's creation. A compacted topic's old messages are its state.
+// Unless somebody has chosen a start, that is the group's creation.
 absl::Time StartOfFirstClient(const ShardContext& context, const index::GroupDefinition& group, const Topic& topic) {
   const auto* const stored = context.state.subscriptions().FindLive(group, topic.definition.topic_id);
   if (stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator) return stored->start;
-  const bool wants_all = group.earliest_was_chosen || topic.definition.retention.latest_of_key;
-  return wants_all && group.from != index::StartFrom::kLatest ? absl::InfinitePast() : group.created;
+  return group.earliest_was_chosen ? absl::InfinitePast() : group.created;
+}
+
+// The old messages of a compacted topic are its state, which each client needs.
+bool NeedsState(const Group& group, const Topic& topic) {
+  return topic.definition.retention.latest_of_key && group.definition.from != index::StartFrom::kLatest;
 }
 
 // So a newcomer with a wider filter gets what its predecessor has skipped. Without a vacant place, that is most
@@ -117,7 +121,8 @@ absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic,
   // A client that has read the deleted topic is no newcomer, and leaves the vacant places to those who are.
   const Subscription* const taken =
       instance->deleted_topics.contains(own.topic_name()) ? nullptr : TakeVacantPlace(others, *instance);
-  const absl::Time since = FollowsReaderOfDeletedTopic(own, taken) ? absl::InfinitePast() : absl::InfiniteFuture();
+  const bool gets_all = FollowsReaderOfDeletedTopic(own, taken) || NeedsState(group, topic);
+  const absl::Time since = gets_all ? absl::InfinitePast() : absl::InfiniteFuture();
   if (!others.empty()) {
     GoBack(own, PossiblePredecessors(others, taken), taken, since);
     if (instance->is_member) InheritSkipped(others, taken, own);

@@ -11,7 +11,7 @@
 //   | count varint, per span: begin - previous end varint, end - begin varint, filters varint (a bit for each place),
 //                             time in seconds - previous time signed varint
 //   | count varint, per ended filter: kind u8, expression string, time, first offset varint
-//   | overdue below varint | the counts by tag (tag_counts.h)
+//   | last run: begin varint, end varint | overdue below varint | the counts by tag (tag_counts.h)
 //   | 1 if spans were removed, or else 0; after a 1: their filters varint, removed messages varint, their finding time
 //   | missed messages varint, and unless it is 0: first offset varint, its store time, their finding time
 // The times outside of spans are i64 µs.
@@ -114,6 +114,8 @@ int64_t SkippedMessages::FirstForEnded(absl::Time since) const {
 void SkippedMessages::Note(const Skip& skip, Takers& takers, const Filter* reader, absl::Time now) {
   const int64_t offset = skip.offset;
   unclaimed_.Add(skip.message.tag_hash);
+  if (offset < last_run_.begin || offset > last_run_.end) last_run_ = {offset, offset};
+  last_run_.end = std::max(last_run_.end, offset + 1);
   ForgetLongEnded(now);
   for (Ended& one : ended_) {
     if (offset < one.first_offset && skip.message.MayMatch(one.filter)) one.first_offset = offset;
@@ -184,6 +186,7 @@ void SkippedMessages::CutAt(int64_t offset) {
   ended_ = std::move(ended);
   for (Ended& one : ended_) one.first_offset = one.first_offset < offset ? one.first_offset : INT64_MAX;
   overdue_below_ = std::min(overdue_below_, offset);
+  last_run_ = {std::min(last_run_.begin, offset), std::min(last_run_.end, offset)};
   std::erase_if(spans_, [offset](const Span& span) { return span.begin >= offset; });
   if (!spans_.empty()) spans_.back().end = std::min(spans_.back().end, offset);
   if (offset <= missed_.first_offset) missed_ = {};
@@ -251,6 +254,7 @@ int64_t SkippedMessages::ValidEndOf(const Review& review, const Takers& takers) 
 }
 
 void SkippedMessages::Reviewed(const Review& review, int64_t end, Takers& takers, absl::Time now) {
+  last_run_ = {};
   if (end <= review.begin) return;
   Put({.begin = review.begin,
        .end = end,
@@ -321,7 +325,7 @@ std::string SkippedMessages::Encode() const {
     writer.Time(one.time);
     writer.Varints(one.first_offset);
   }
-  writer.Varints(overdue_below_);
+  writer.Varints(last_run_.begin, last_run_.end, overdue_below_);
   unclaimed_.Write(writer);
   writer.U8(filters_of_removed_ ? 1 : 0);
   if (filters_of_removed_) {
@@ -366,6 +370,8 @@ SkippedMessages SkippedMessages::Decode(std::string_view bytes) {
     one.time = reader.Time();
     one.first_offset = static_cast<int64_t>(reader.Varint() & INT64_MAX);
   }
+  skipped.last_run_.begin = next_number();
+  skipped.last_run_.end = next_number();
   skipped.overdue_below_ = next_number();
   skipped.unclaimed_ = TagCounts::Read(reader);
   if (reader.U8() != 0) {

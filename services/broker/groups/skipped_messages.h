@@ -75,6 +75,8 @@ class SkippedMessages {
   int64_t MayGoBackTo(absl::Time now) const;
   // The lowest skipped offset that a filter takes which has ended after `since`, or INT64_MAX.
   int64_t FirstForEnded(absl::Time since) const;
+  // The offsets that were skipped last, one after the other. It is empty after a review.
+  index::OffsetRange last_run() const { return last_run_; }
   // The end of the messages that were overdue when they were skipped.
   int64_t overdue_below() const { return overdue_below_; }
 
@@ -133,6 +135,7 @@ class SkippedMessages {
   std::vector<Span> spans_;                     // ascending and disjoint
   std::vector<std::optional<Filter>> filters_;  // with free places
   std::vector<Ended> ended_;
+  index::OffsetRange last_run_;
   Missed missed_;
   TagCounts unclaimed_;                     // the skipped messages that no review has found
   std::optional<Bits> filters_of_removed_;  // Once spans were removed, these have missed nothing in any of them.
