@@ -319,7 +319,7 @@ def _(context):
     server.ctl("topic", "update", "t", "--retention-messages=3")
     until(lambda: lags(server) == {"a": 0, "b": 1}, 60, "the oldest messages are removed")
     same(take(server, "b", 1), ["b 4"])
-    same(idle_balance(server), {"offered": 7, "acknowledged": 2, "expired": 1, "unread": 4})
+    same(idle_balance(server), {"offered": 7, "acknowledged": 2, "expired": 1, "removed": 4})
 
     server.ctl("topic", "update", "t", "--quota-bytes=1")
     server.ctl("group", "update", "g", "--quota-bytes=1")

@@ -246,14 +246,16 @@ def _(context):
     same(first_offset(broker, "%DLQ%g"), 0, "the oldest one that is left")
 
 
-@case("kept for the absent: dead letters keep their time only as long as their topic has it")
+@case("kept for the absent: dismissed letters keep their time only as long as their topic has it")
 def _(context):
     server = dead_letter_of_kept_topic(context, "--keep-unconsumed", "720h")
 
     server.ctl("topic", "update", "t", "--keep-unconsumed", "1s")
     outlive_retention(server)
+    same(dead_letters(server), 1, "a letter that waits for a decision")
+    server.ctl("dlq", "dismiss", "g")
 
-    until(lambda: dead_letters(server) == 0, SECONDS, "the shorter time applies")
+    until(lambda: first_offset(server, "%DLQ%g") == 1, SECONDS, "the shorter time applies")
 
 
 @case("kept for the absent: dead letters keep their time through a visit of f34cc78", older=True)
