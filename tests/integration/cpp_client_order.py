@@ -331,4 +331,7 @@ def _(context):
         until(lambda: time.sleep(1) or total(server, "group", "g", "lag") == 0, 2 * SECONDS, "the other has done all")
 
         until(lambda: call(slow, "status")["dropped"] > 0, SECONDS, "it drops the rest")
-        same(late_calls(slow.deliveries() + quick.deliveries()), [])
+        calls = sorted(slow.deliveries() + quick.deliveries(), key=lambda one: one.wall_ms)
+        for group in range(groups):
+            steps = [int(one.body) for one in calls if one.group == str(group)]
+            check(steps and steps == sorted(steps), f"the calls of message group {group} are {steps}")
