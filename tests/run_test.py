@@ -169,6 +169,11 @@ class PreviousReleaseTest(unittest.TestCase):
         ):
             self.assertEqual(release.judge(report.Record(*said)).word, wanted, said)
 
+    def test_a_case_whose_timing_decides_may_pass_but_not_fail_otherwise(self):
+        release = self.release('failure = "got 2"\ncorrected = "it wanted 1"\nsometimes = true')
+        said = (("PASS", "a"), ("FAIL", "a", "got 2"), ("FAIL", "a", "got 3"))
+        self.assertEqual([release.judge(report.Record(*one)).word for one in said], ["PASS", "PASS", "FAIL"])
+
     def test_nothing_is_accepted_for_another_reason(self):
         for text in (
             'failure = "x"',

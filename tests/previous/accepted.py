@@ -14,6 +14,7 @@ REASONS = {"corrected": "it expects a wrong result", "generated": "it compares g
 class Accepted:
     failure: str  # an expression for what the case says when it fails for this reason
     why: str
+    sometimes: bool  # whether the case meets the wrong result depends on its timing
 
 
 @dataclasses.dataclass(frozen=True)
@@ -25,7 +26,7 @@ class Release:
     def judge(self, record: Record) -> Record:
         if not (accepted := self.accepted.get(record.name)):
             return record
-        if record.word == "PASS":
+        if record.word == "PASS" and not accepted.sometimes:
             return dataclasses.replace(record, word="FAIL", text="it passes, so remove it from release.toml")
         if record.word == "FAIL" and re.search(accepted.failure, record.text):
             return dataclasses.replace(record, word="PASS", text=accepted.why, expected_failure=True)
@@ -35,8 +36,9 @@ class Release:
 def read(path: pathlib.Path) -> Release:
     file, accepted = tomllib.loads(path.read_text(encoding="utf-8")), {}
     for entry in file.get("accepted", []):
+        sometimes = entry.pop("sometimes", False)
         reasons = [key for key in REASONS if set(entry) == {"case", "failure", key} and all(entry.values())]
         if not reasons:
             raise SystemExit(f"{path.name}: {entry} needs exactly `case`, `failure`, and `corrected` or `generated`")
-        accepted[entry["case"]] = Accepted(entry["failure"], f"{REASONS[reasons[0]]}: {entry[reasons[0]]}")
+        accepted[entry["case"]] = Accepted(entry["failure"], f"{REASONS[reasons[0]]}: {entry[reasons[0]]}", sometimes)
     return Release(file["commit"], accepted, file.get("alone", []))
