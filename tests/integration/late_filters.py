@@ -249,7 +249,6 @@ def _(context):
     pulled = member.pull("t", member.take("t"))
     same((offsets(pulled.messages), member.pull("t", pulled.next).next, lag(server)), ([0], 3, 3))
     member.save("t", 1)
-    member.pull("t", 3)
     same(lag(server), 0)
     await_stored_progress()
     store_tagged(server, "x3", "x4")
@@ -265,6 +264,31 @@ def _(context):
     member.topics["t"] = "p || x"
     member.heartbeat()
     until(lambda: lag(server) == 5, SECONDS, "a wider filter still gets them")
+
+
+@case("late filters: the offset that a pull consumer repeats is no seek, and costs no skipped message", gate=True)
+def _(context):
+    for restarts in (False, True):
+        server = context.server()
+        server.ctl("topic", "create", "t", "--type", "normal", "--queues", 1)
+        server.ctl("group", "create", "g", "--from", "earliest")
+        member = Consumer(server, "g", {"t": "p"}, lite=True).heartbeat()
+        store_tagged(server, "x1", "x2")
+        same(member.pull("t", member.take("t")).next, 2)
+        store_tagged(server, "p1", "x3")
+        same((offsets(member.pull("t", 2).messages), lag(server)), ([2], 2))
+        if restarts:
+            server.stop()
+            server.start()
+            member = Consumer(server, "g", {"t": "p"}, lite=True).heartbeat()
+
+        member.save("t", 0)
+
+        same(lag(server), 2)
+        member.save("t", 3)
+        member.topics["t"] = "p || x"
+        member.heartbeat()
+        until(lambda server=server: lag(server) == 3, SECONDS, "a wider filter gets all that was skipped")
 
 
 @case("late filters: after a restart, Go's push consumer gets nothing that its SQL filter refuses", gate=True)

@@ -4,7 +4,7 @@ import json
 import signal
 import time
 
-from classic_consumer import FIRST, Member
+from classic_consumer import FIRST, LAST, Member
 from harness import case, check, same, until
 from kept_messages import QUICK, SECONDS, first_offset, outlive_retention
 from retry_owners import lags, with_retries
@@ -128,6 +128,12 @@ def _(context):
     for client in ("first", "second"):
         got = Member(server, "classic", ["t"], client, start=FIRST).consume(len(everything))
         same(sorted(one.body.decode() for one in got), sorted(everything), client)
+    for group, wanted in (("classic", everything), ("declared", everything), ("latest", new)):
+        for client, lite in (("push", False), ("lite", True)):
+            member = Member(server, group, ["t"], client, start=LAST if lite else FIRST, lite=lite)
+            member.start = FIRST  # The heartbeat of a lite pull consumer does not have this setting.
+            got = member.consume(len(wanted))
+            same(sorted(one.body.decode() for one in got), sorted(wanted), f"{client} in {group}")
     server.ctl("topic", "create", "state", "--compact", "on")
     server.ctl("send", "state", "value", "--key", "k")
     server.ctl("group", "create", "cache", "--mode", "broadcast")

@@ -39,14 +39,6 @@ absl::Status NotAnnounced(const std::string& group) {
 
 bool EachGetsAll(const Group& group) { return group.definition.mode == index::ConsumeMode::kBroadcast; }
 
-// A new client of a broadcast group may ask for older messages, unless an operator has chosen the start.
-bool AsksForHistory(const ShardContext& context, const GroupMember& member, const Group& group, const Topic& topic) {
-  if (member.begins != GroupMember::Begins::kAtOldest && member.begins != GroupMember::Begins::kAtTime) return false;
-  const auto* const stored = context.state.subscriptions().FindLive(group.definition, topic.definition.topic_id);
-  if (stored != nullptr && stored->origin == index::SubscriptionOrigin::kOperator) return false;
-  return group.definition.from != index::StartFrom::kLatest;
-}
-
 // The last leader may have ended before it stored what it had skipped last, while the member has gone on to `offset`.
 void SkipWhatWasPulledElsewhere(ShardContext& context, SubscribedQueue& queue, int64_t offset) {
   constexpr size_t kMostEntries = 4096;
@@ -59,11 +51,6 @@ void SkipWhatWasPulledElsewhere(ShardContext& context, SubscribedQueue& queue, i
     queue.progress.NotePassedOver(entry.offset, index::Outcome::kFiltered);
     queue.NoteSkipped(entry.offset, {.tag_hash = entry.tag_hash}, /*reader=*/nullptr, context.env.clock.Now());
   }
-}
-
-// Such a member saves only the offsets of messages that it has got.
-bool IsPullConsumer(const PullCommand& pull) {
-  return !pull.client.remembers_offset && pull.filter_is == PullCommand::FilterIs::kOfMember;
 }
 
 LentQueue LentTo(const Group& group, const QueueName& name, const ClientRef& client) {
@@ -149,8 +136,9 @@ absl::StatusOr<SubscribedQueue*> MemberQueues::FindOrSubscribe(Group& group, con
   if (EachGetsAll(group) && members_.Find(group.definition.name, client.client_id) == nullptr)
     return NotAnnounced(group.definition.name);
   FULMAR_ASSIGN_OR_RETURN(Subscription* const subscription, delivery_.Enter(group, topic, client));
-  if (EachGetsAll(group) &&
-      AsksForHistory(context_, *members_.Find(group.definition.name, client.client_id), group, topic)) {
+  // A new client of a broadcast group may want older messages. Only its first offset tells.
+  const GroupMember* const member = members_.Find(group.definition.name, client.client_id);
+  if (EachGetsAll(group) && member->begins != GroupMember::Begins::kAtNewest) {
     for (const auto& own : subscription->queues()) {
       Loan& loan = loans_[KeyOf(*own)];
       loan.chooses = own->queue.counters.next;
@@ -210,10 +198,11 @@ void MemberQueues::BeginAt(SubscribedQueue& queue, Loan* loan, const ClientRef& 
   Subscription& place = queue.subscription;
   const std::optional<int64_t> end = loan == nullptr ? std::nullopt : std::exchange(loan->chooses, std::nullopt);
   if (!end && !place.start_choice.is_open()) return KeepPlace(queue);
-  if (end && place.instance != nullptr) {  // It begins at the earlier one of its choice and its place.
-    const int64_t own = std::max(offset, queue.queue.counters.min);
-    if (own > queue.progress.cursor()) return Moved(queue, ResetFence::Old());
+  // A broadcast client may go back as far as its subscription's start, but skips nothing.
+  if (end && place.instance != nullptr) {
+    const int64_t own = std::max(offset, StartOf(context_, *place.group, queue.queue));
     if (own < queue.progress.cursor()) queue.ResetTo(context_, own);
+    if (std::max(offset, queue.queue.counters.min) != queue.progress.cursor()) Moved(queue, ResetFence::Old());
     return changes_.Changed(queue);
   }
   const AskedStart asked = AskedBy(place.group_name(), client);
@@ -294,9 +283,7 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
   if (client.remembers_offset && place < cursor && members_.MayHave(group)) return false;
   if (place < cursor && place <= queue->loan.pulled_to() && queue->loan.IsInLeap(place)) return false;
   // A pull consumer repeats the offset after its last message, although the cursor has passed what was skipped since.
-  if (place < cursor && place >= queue->skipped.last_run().begin && cursor <= queue->skipped.last_run().end &&
-      members_.MayHave(group))
-    return false;
+  if (queue->skipped.WasPassedSince(place, cursor) && members_.MayHave(group)) return false;
   // Late words of a member whose queue has gone to receivers.
   if (!queue->loan.IsLent(context_) &&
       (queue->progress.flights() > 0 || (place < cursor && !clients_.MembersOf(group.definition.name).empty()))) {
@@ -325,12 +312,25 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
     if (queue->progress.counts().ended[index::Outcome::kAcknowledged] > acknowledged)
       queue->subscription.failures.NoteFinished(client.client_id, /*attempt=*/1);
     queue->subscription.activity.NoteSettlement(context_.NowMs());
+    if (its_loan != nullptr) PassSkipped(*queue, *its_loan);
   } else {
+    SkippedMessages skipped = queue->skipped;  // The member may not read these messages again.
     queue->ResetTo(context_, place);
+    queue->skipped = std::move(skipped);
     queue->loan.leap_ = {};
   }
   changes_.Changed(*queue);
   return true;
+}
+
+void MemberQueues::PassSkipped(SubscribedQueue& queue, const Loan& loan) {
+  const index::OffsetRange run = queue.skipped.last_run();
+  const int64_t cursor = queue.progress.cursor();
+  if (!loan.is_pulled_by_app || loan.fence || queue.progress.flights() > 0) return;
+  if (cursor < run.begin || cursor >= run.end) return;
+  queue.skipped.NotePassed(cursor);
+  queue.progress.Commit(run.end);
+  changes_.Changed(queue);
 }
 
 GroupPlace MemberQueues::PlaceOf(const Group& group, const Queue& queue) {
@@ -464,14 +464,8 @@ void MemberQueues::Answered(SubscribedQueue& queue, const PullCommand& pull, con
   }
   if (loan.client_id != client.client_id || loan.waits) return;
   queue.loan.NoteAnswer(outcome.next_offset);
-  // With a rare filter, all other messages would stay in the lag, and the retention would keep them.
-  const index::OffsetRange skipped = queue.skipped.last_run();
-  const int64_t cursor = queue.progress.cursor();
-  if (IsPullConsumer(pull) && !loan.fence && queue.progress.flights() == 0 && skipped.begin <= cursor &&
-      cursor < skipped.end) {
-    queue.progress.Commit(skipped.end);
-    changes_.Changed(queue);
-  }
+  loan.is_pulled_by_app = !client.remembers_offset && pull.filter_is == PullCommand::FilterIs::kOfMember;
+  PassSkipped(queue, loan);
   if (!outcome.messages.empty()) loan.fetched_to = outcome.messages.back().offset + 1;
   if (outcome.messages.empty() && outcome.next_offset == loan.stopped_at && !queue.loan.IsLent(context_)) return;
   // After an empty answer, a member that still has the queue asks again at once.

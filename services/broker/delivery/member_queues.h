@@ -128,6 +128,7 @@ class MemberQueues {
     int64_t until_ms = 0;            // it has the queue until then, even without a lock
     std::optional<int64_t> chooses;  // the queue's end when the member was told to choose, until it names an offset
     bool waits = false;              // for receivers to finish
+    bool is_pulled_by_app = false;   // its member saves only the offsets of messages that it has got
     bool may_retake = false;         // it has given the queue up because of a reset, and is ready to take it again
     std::string reader;              // whose pulls go on from the group's place
     int64_t saved = -1;              // the last offset that was saved
@@ -138,6 +139,8 @@ class MemberQueues {
     int64_t may_pause_until_ms = 0;  // an application that saves no offset must get its messages all the same
     int64_t tell_at_ms = INT64_MAX;  // of the reset, if it has not pulled by then
   };
+  // With a rare filter, all other messages would stay in such a member's lag, and the retention would keep them.
+  void PassSkipped(SubscribedQueue& queue, const Loan& loan);
   GroupPlace PlaceOf(const Group& group, const Queue& queue);
   bool WasGiven(const Loan& loan, const std::string& group, const ClientRef& client, int64_t offset) const;
   static constexpr ResetFence::Old kUnknownOffsets{.lowest = -1, .highest = INT64_MAX};

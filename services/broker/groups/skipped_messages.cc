@@ -11,7 +11,8 @@
 //   | count varint, per span: begin - previous end varint, end - begin varint, filters varint (a bit for each place),
 //                             time in seconds - previous time signed varint
 //   | count varint, per ended filter: kind u8, expression string, time, first offset varint
-//   | last run: begin varint, end varint | overdue below varint | the counts by tag (tag_counts.h)
+//   | last run, and what the cursor has passed: begin varint, end varint each
+//   | overdue below varint | the counts by tag (tag_counts.h)
 //   | 1 if spans were removed, or else 0; after a 1: their filters varint, removed messages varint, their finding time
 //   | missed messages varint, and unless it is 0: first offset varint, its store time, their finding time
 // The times outside of spans are i64 µs.
@@ -187,6 +188,7 @@ void SkippedMessages::CutAt(int64_t offset) {
   for (Ended& one : ended_) one.first_offset = one.first_offset < offset ? one.first_offset : INT64_MAX;
   overdue_below_ = std::min(overdue_below_, offset);
   last_run_ = {std::min(last_run_.begin, offset), std::min(last_run_.end, offset)};
+  if (offset < passed_.end) passed_ = {};
   std::erase_if(spans_, [offset](const Span& span) { return span.begin >= offset; });
   if (!spans_.empty()) spans_.back().end = std::min(spans_.back().end, offset);
   if (offset <= missed_.first_offset) missed_ = {};
@@ -325,7 +327,7 @@ std::string SkippedMessages::Encode() const {
     writer.Time(one.time);
     writer.Varints(one.first_offset);
   }
-  writer.Varints(last_run_.begin, last_run_.end, overdue_below_);
+  writer.Varints(last_run_.begin, last_run_.end, passed_.begin, passed_.end, overdue_below_);
   unclaimed_.Write(writer);
   writer.U8(filters_of_removed_ ? 1 : 0);
   if (filters_of_removed_) {
@@ -372,6 +374,8 @@ SkippedMessages SkippedMessages::Decode(std::string_view bytes) {
   }
   skipped.last_run_.begin = next_number();
   skipped.last_run_.end = next_number();
+  skipped.passed_.begin = next_number();
+  skipped.passed_.end = next_number();
   skipped.overdue_below_ = next_number();
   skipped.unclaimed_ = TagCounts::Read(reader);
   if (reader.U8() != 0) {

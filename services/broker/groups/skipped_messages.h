@@ -77,6 +77,12 @@ class SkippedMessages {
   int64_t FirstForEnded(absl::Time since) const;
   // The offsets that were skipped last, one after the other. It is empty after a review.
   index::OffsetRange last_run() const { return last_run_; }
+  // The cursor moves from this offset to the end of that run, although no member has saved an offset there.
+  void NotePassed(int64_t cursor) { passed_ = {passed_.end == cursor ? passed_.begin : cursor, last_run_.end}; }
+  // Whether the cursor has come from `offset` only in that way.
+  bool WasPassedSince(int64_t offset, int64_t cursor) const {
+    return passed_.begin <= offset && offset < cursor && cursor == passed_.end;
+  }
   // The end of the messages that were overdue when they were skipped.
   int64_t overdue_below() const { return overdue_below_; }
 
@@ -135,7 +141,7 @@ class SkippedMessages {
   std::vector<Span> spans_;                     // ascending and disjoint
   std::vector<std::optional<Filter>> filters_;  // with free places
   std::vector<Ended> ended_;
-  index::OffsetRange last_run_;
+  index::OffsetRange last_run_, passed_;
   Missed missed_;
   TagCounts unclaimed_;                     // the skipped messages that no review has found
   std::optional<Bits> filters_of_removed_;  // Once spans were removed, these have missed nothing in any of them.
