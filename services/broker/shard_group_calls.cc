@@ -22,6 +22,8 @@ void ShardImpl::Join(GroupMember member) {
     const bool may_save_nothing = (member.is_broadcast || member.topics.empty()) && member.group != kToolsGroup;
     const std::string group = member.group, client_id = member.client.client_id;
     if (ServesGroups()) filters_.Announced(member);
+    if (auto* const instance = consumers_.instances().Find(group, BroadcastInstances::IdOf(client_id)))
+      instance->has_left = false;
     members_.Join(std::move(member));
     member_queues_.AwaitMembers(group);
     if (phase_ != Phase::kServing) return;
@@ -49,6 +51,9 @@ void ShardImpl::Leave(uint64_t connection, std::string group, bool said_so) {
     for (const GroupMember& left : members_.Leave(connection, group)) {
       member_queues_.Left(left, said_so);
       filters_.Left(left);
+      if (auto* const instance =
+              consumers_.instances().Find(left.group, BroadcastInstances::IdOf(left.client.client_id)))
+        instance->has_left = said_so;
       if (!members_.IsInAnyGroup(left.client.client_id)) clients_.EndBeats(left.client);
     }
   });

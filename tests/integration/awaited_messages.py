@@ -82,6 +82,26 @@ def _(context):
     until(lambda: first_offset(server, "t") == 1, SECONDS, "the message goes")
 
 
+@case("awaited: a classic member that has left its broadcast group keeps nothing, though its process runs", gate=True)
+def _(context):
+    server = context.server(*QUICK)
+    server.ctl("topic", "create", "t", "--queues", 1)
+    server.ctl("group", "create", "g", "--mode", "broadcast")
+    stays, leaves = (Member(server, "g", ["t"], name) for name in ("stays", "leaves"))
+    same([stays.poll(), leaves.poll()], [[], []])
+    other_group = Member(server, "other", [], "leaves")
+    leaves.leave()
+    server.ctl("send", "t", "m")
+    stays.consume(1)
+
+    def has_no_lag():
+        other_group.heartbeat()
+        stays.heartbeat()
+        return server.json("group", "describe", "g")["lag"] == 0
+
+    until(has_no_lag, 15, "only the member that stays counts")
+
+
 @case("awaited: dead letters and retries outlast the retention until they are handled", gate=True)
 def _(context):
     server = context.server(*QUICK, "--broker.receive.min_invisible_duration=1s")

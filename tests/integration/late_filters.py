@@ -291,6 +291,26 @@ def _(context):
         until(lambda server=server: lag(server) == 3, SECONDS, "a wider filter gets all that was skipped")
 
 
+@case("late filters: what a pull consumer's filter skips leaves the lag after a reset too", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--type", "normal", "--queues", 1)
+    member = Consumer(server, "g", {"t": "p"}, lite=True).heartbeat()
+    store_tagged(server, "p1", "p2", "x1", "x2")
+    same(member.pull("t", member.take("t")).next, 4)
+    member.save("t", 2)
+    server.ctl("group", "reset-offset", "g", "--topic", "t", "--to", "earliest")
+
+    offset = 4
+    for _pull in range(4):
+        pulled = member.pull("t", offset)
+        for one in pulled.messages:
+            member.save("t", one.offset + 1)
+        offset = pulled.next
+
+    same((offset, lag(server)), (4, 0))
+
+
 @case("late filters: after a restart, Go's push consumer gets nothing that its SQL filter refuses", gate=True)
 def _(context):
     server = context.server()

@@ -326,7 +326,7 @@ absl::StatusOr<bool> MemberQueues::Save(Group& group, const QueueName& name, con
 void MemberQueues::PassSkipped(SubscribedQueue& queue, const Loan& loan) {
   const index::OffsetRange run = queue.skipped.last_run();
   const int64_t cursor = queue.progress.cursor();
-  if (!loan.is_pulled_by_app || loan.fence || queue.progress.flights() > 0) return;
+  if (!loan.is_pulled_by_app || (loan.fence && !loan.fence->is_followed()) || queue.progress.flights() > 0) return;
   if (cursor < run.begin || cursor >= run.end) return;
   queue.skipped.NotePassed(cursor);
   queue.progress.Commit(run.end);

@@ -160,7 +160,7 @@ Consumers::Ended Consumers::SweepInstances(absl::FunctionRef<void(SubscribedQueu
   const int64_t now_ms = context_.NowMs();
   const auto is_here = [this](const std::string& group, const BroadcastInstances::Instance& instance) {
     const Group* its_group = context_.state.FindGroup(group);
-    return its_group != nullptr && its_group->definition.mode == index::ConsumeMode::kBroadcast &&
+    return its_group != nullptr && its_group->definition.mode == index::ConsumeMode::kBroadcast && !instance.has_left &&
            clients_.Alive(instance.client_id);
   };
   const auto has_place = [this](const std::string& group, const BroadcastInstances::Instance& instance) {

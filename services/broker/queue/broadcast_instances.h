@@ -30,6 +30,7 @@ class BroadcastInstances {
     int64_t saved_ms = 0;       // what of that the progress says that was written
     bool here = false;          // at the last look
     bool has_no_session = false;  // as of its last call to this leader
+    bool has_left = false;        // its classic client has left the group in order, though it may still call
     bool is_member = false;       // it has called this leader, and not as a guest
     absl::btree_set<std::string> deleted_topics = {};  // that it was reading, and has not read again since
   };
