@@ -2,6 +2,7 @@
 
 from classic_client import Client
 from classic_consumer import FIRST, Member
+from classic_group_changes import count_received
 from harness import case, check, same, until
 from kept_messages import LARGE, QUICK, SECONDS, first_offset, outlive_retention
 from s3_servers import storage
@@ -100,6 +101,24 @@ def _(context):
         return server.json("group", "describe", "g")["lag"] == 0
 
     until(has_no_lag, 15, "only the member that stays counts")
+    outlive_retention(server)
+    until(lambda: first_offset(server, "t") == 1, SECONDS, "the message goes")
+
+
+@case("awaited: a gRPC client that takes over the id of a classic broadcast member keeps its backlog", gate=True)
+def _(context):
+    server = context.server(*QUICK)
+    server.ctl("topic", "create", "t", "--queues", 1)
+    server.ctl("group", "create", "g", "--mode", "broadcast")
+    classic = Member(server, "g", ["t"], "grpc")  # This is the id with which count_received calls.
+    same(classic.poll(), [])
+    classic.leave()
+    same(count_received(server), 0)
+    server.ctl("send", "t", "precious")
+
+    outlive_retention(server)
+
+    same(count_received(server), 1)
 
 
 @case("awaited: dead letters and retries outlast the retention until they are handled", gate=True)

@@ -17,6 +17,7 @@ absl::StatusOr<BroadcastInstances::Instance*> BroadcastInstances::Enter(const st
     Instance& instance = *known->second;
     instance.seen_ms = now_ms;
     instance.here = true;
+    instance.has_left = false;
     return &instance;
   }
   if (client_id.size() > kMaxClientId) {
