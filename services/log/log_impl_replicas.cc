@@ -46,6 +46,7 @@ void LogImpl::OnPeers() {
   const std::vector<uint64_t> alone = {options_.node_id};
   const bool had_peers = std::exchange(
       has_peers_, env_.transport != nullptr && (state_.voters != alone || !state_.learners.empty() || !state_.voters_outgoing.empty()));
+  space_.OnPeers(has_peers_);
   offered_start_.reset();  // the offer names the members
   if (has_peers_ && !had_peers) lease_.Drop();
 }

@@ -66,3 +66,15 @@ def _(context):
     new_server = functools.partial(on_own_disk, DISK_MIB)
     cluster = Machines(context, *FLAGS, form=lambda number: Peer(number, new_server))
     check_flood_gives_way(cluster.registry, 40, *SHORTEN)
+
+
+@case("flooded disks: so does a follower whose segments end elsewhere than the leader's", gate=True)
+def _(context):
+    # With equal settings, the ends drift apart when a follower writes several entries at once. The sizes make it sure.
+    def peer(number):
+        size = f"--broker.log.segment_bytes={4096 if number == 1 else 4224}KiB"
+        return Peer(number, lambda context, *flags, **options: on_own_disk(DISK_MIB, context, *flags, size, **options))
+
+    cluster = Machines(context, *FLAGS, form=peer)
+    cluster.lead_with(cluster.all[1])
+    check_flood_gives_way(cluster.registry, 40, *SHORTEN)

@@ -63,12 +63,14 @@ uint64_t SpaceKeeper::FreeToLog() const {
   return free_bytes_ - std::min(free_bytes_, options_.watermarks.protect) + spare_bytes();
 }
 
+// A follower's oldest segment may end just after the leader's, and then goes only when the leader has copied two.
 // Half a segment covers the sends that are under way, and what a spare leaves free. The rest is for many segments in a
 // row that are all still needed, because a copy is 18 bytes longer than its message: a 32nd of 576 bytes.
 uint64_t SpaceKeeper::KeptToClean() const {
   if (!options_.keeps_room_to_clean) return 0;
   const int64_t on_disk = std::max<int64_t>(0, segments_.open().end.value - LocalBegin().value);
-  return static_cast<uint64_t>(std::min(on_disk, options_.segment_bytes) * 3 / 2 + on_disk / 32);
+  const int64_t copied = std::min(on_disk, options_.segment_bytes * (has_peers_ ? 2 : 1));
+  return static_cast<uint64_t>(copied + std::min(on_disk, options_.segment_bytes) / 2 + on_disk / 32);
 }
 
 LogPosition SpaceKeeper::LocalBegin() const {

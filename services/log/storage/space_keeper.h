@@ -38,6 +38,7 @@ class SpaceKeeper : private OwnedTasks {
 
   // Has a spare made if one is missing.
   void Maintain();
+  void OnPeers(bool has_peers) { has_peers_ = has_peers; }
   // The log writes so many bytes at once.
   void OnWrite(uint64_t bytes) { usual_write_bytes_ = (15 * usual_write_bytes_ + bytes) / 16; }
   bool has_spare() const { return !spares_.empty(); }
@@ -100,6 +101,7 @@ class SpaceKeeper : private OwnedTasks {
   std::shared_ptr<SpareMaker> maker_;
   common::Executor::TimerId piece_timer_ = 0;  // until the next piece
   uint64_t usual_write_bytes_ = 0;             // a moving average
+  bool has_peers_ = false;
   bool exhausted_ = false;
   bool looked_ = false;        // for space
   bool looking_ = false;       // for free_bytes_
