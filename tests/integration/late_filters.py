@@ -311,6 +311,28 @@ def _(context):
     same((offset, lag(server)), (4, 0))
 
 
+@case("late filters: a quick pull consumer's replay leaves the lag although only skipped messages are new", gate=True)
+def _(context):
+    server = context.server()
+    server.ctl("topic", "create", "t", "--type", "normal", "--queues", 1)
+    member = Consumer(server, "g", {"t": "p"}, lite=True).heartbeat()
+    store_tagged(server, "p1", "p2", "p3")
+    offset = member.pull("t", member.take("t")).next
+    member.save("t", offset)
+    store_tagged(server, "x1")
+    server.ctl("group", "reset-offset", "g", "--topic", "t", "--to", "earliest")
+
+    replayed = []
+    for _save in range(2):
+        for _pull in range(3):  # Java fetches all that it can get between two saves.
+            pulled = member.pull("t", offset)
+            replayed += [one.offset for one in pulled.messages]
+            offset = pulled.next
+        member.save("t", replayed[-1] + 1)
+
+    same((replayed, lag(server)), ([0, 1, 2], 0))
+
+
 @case("late filters: after a restart, Go's push consumer gets nothing that its SQL filter refuses", gate=True)
 def _(context):
     server = context.server()

@@ -757,7 +757,8 @@ void MemberQueues::Moved(SubscribedQueue& queue, ResetFence::Old old) {
 ResetFence::Pause MemberQueues::PauseFor(const SubscribedQueue& queue, const PullCommand& pull) const {
   const auto found = loans_.find(KeyOf(queue));
   if (found == loans_.end() || !found->second.fence || found->second.may_pause_until_ms <= context_.NowMs()) return {};
-  return found->second.fence->PauseFor(pull.client.client_id, pull.offset, queue.queue.counters.next);
+  return found->second.fence->PauseFor(pull.client.client_id, pull.offset, queue.queue.counters.next,
+                                       /*has_filter=*/!pull.filter.takes_all());
 }
 
 void MemberQueues::OnDeleted(const std::vector<uint64_t>& subscriptions, Deleted what) {

@@ -60,15 +60,16 @@ class ResetFence {
 
   // If the queue has not grown, a quick client in doubt would be back at its old offset before it has saved another
   // one, and stay in doubt until the next message is sent. So its pulls end one message earlier, provided that it has
-  // got a message before that one.
+  // got a message before that one. A client with a filter may get none of the newer messages, so it always pauses.
   struct Pause {
     int64_t before = INT64_MAX;
     bool has_messages = false;
   };
-  Pause PauseFor(const std::string& client, int64_t pulls_from, int64_t queue_end) const {
+  Pause PauseFor(const std::string& client, int64_t pulls_from, int64_t queue_end, bool has_filter) const {
     const auto known = informed_.find(client);
     if (known == informed_.end() || !known->second.is_in_doubt) return {};
-    if (!MayBeOld(queue_end) || pulls_from >= old_.lowest) return {};
+    const int64_t sure_end = has_filter ? old_.highest : queue_end;
+    if (!MayBeOld(sure_end) || pulls_from >= old_.lowest) return {};
     return {.before = old_.lowest - 1, .has_messages = known->second.has_messages};
   }
 
