@@ -73,7 +73,7 @@ http:
 ingress:
   enabled: false
   className: ""
-  annotations: {}             # for ingress-nginx: {nginx.ingress.kubernetes.io/backend-protocol: GRPC}
+  annotations: {}             # for ingress-nginx: {nginx.ingress.kubernetes.io/backend-protocol: GRPCS}, or GRPC without TLS
   hosts: []                   # [messages.example.org]
   tls: []                     # [{secretName: …, hosts: […]}]
 grpcRoute:
@@ -82,15 +82,21 @@ grpcRoute:
   parentRefs: []              # the gateways: [{name: …, namespace: …}]
   hostnames: []
 
+# By default, a release has users and accepts only TLS. A job makes the secrets that you do not bring (README.md).
+security:
+  open: false                 # true: no users. Everyone who can reach the port can read, send and delete everything
+  allowPlaintext: false       # true: users and servers may call without TLS. Whoever sees such a call can repeat its signature
+
 tls:
-  enabled: false
-  # both: the port accepts plaintext and TLS. only: it refuses plaintext; with mode: cluster this needs `authority: true`.
-  mode: both
+  enabled: auto               # auto: true, unless `security` is open or allows plaintext
+  # only: the port refuses plaintext. both: it accepts plaintext and TLS. auto: only, unless `security` is open or allows plaintext.
+  mode: auto
   # true: servers also call each other over TLS. The secret must then have the authority's certificate as ca.crt, and its own certificate must be valid for the names
   # of all pods; README.md lists them. certManager makes such a certificate if its issuer is an authority of your own.
-  # false: servers call each other in plaintext, even with TLS enabled for clients.
-  authority: false
-  # A secret of type kubernetes.io/tls, needed unless certManager makes one. Servers notice by themselves when it is renewed.
+  # false: servers call each other in plaintext. auto: true with the mode `only`, except for a standalone server with your own certificate.
+  authority: auto
+  extraNames: []              # for the certificate that the chart makes: more names or addresses that clients use, such as messages.example.org
+  # Your own certificate instead: a secret of type kubernetes.io/tls, or one from certManager. Servers notice by themselves when it is renewed.
   existingSecret: ""
   certManager:
     enabled: false
@@ -99,11 +105,13 @@ tls:
     dnsNames: []              # more names that clients use, such as messages.example.org
     ipAddresses: []
 
-# Users and their rights (docs/security.md). Without them, everyone who can reach the port can do everything.
+# Users and their rights (docs/security.md). The chart makes the users admin and app, unless you bring your own.
 acl:
-  existingSecret: ""          # a secret with the file of users as acl.yaml. Servers notice by themselves when it changes
+  # A secret with the file of users as acl.yaml. Servers notice by themselves when it changes. It needs tls: {enabled: true, mode: only}, or security.allowPlaintext.
+  existingSecret: ""
   # A secret with the access-key and the secret of a user who has the right `admin`. Provisioning and `helm test` log in with it, so existingSecret needs it.
   jobsSecret: ""
+  prepare: false              # true: makes the users of an open release, which does not use them yet ("Close an open release" in UPGRADING.md)
 
 # Topics and groups that must exist. After each installation and upgrade, `fulmarctl apply` creates those that are missing and gives the others the settings listed here.
 # It deletes nothing. The keys are the options of `fulmarctl topic create` and `fulmarctl group create`.
@@ -112,7 +120,7 @@ provisioning:
   groups: {}                  # {billing: {order: concurrent, max-attempts: 16}}
   subscriptions: {}           # {billing: {orders: {from: earliest, tag: "paid || refund"}}}; an upgraded cluster must be finalised first
 
-# The pods of provisioning and `helm test`. What is not set here is taken from `defaults`: nodeSelector, tolerations, priorityClassName, dnsConfig and the like.
+# The pods of the jobs that make secrets, provision and finalise, and of `helm test`. What is not set here is taken from `defaults`: nodeSelector, tolerations, priorityClassName, dnsConfig and the like.
 jobs:
   podLabels: {}
   podAnnotations: {}          # with a service mesh whose proxy never ends: {sidecar.istio.io/inject: "false"}
@@ -123,7 +131,7 @@ jobs:
 # Stores messages in PostgreSQL (docs/archive.md). Each entry is one archive, with its settings in `config`:
 #   payments: {config: {archive.topics: [payments]}, envFrom: [{secretRef: {name: payments-database}}]}
 # The secret can have FULMAR_ARCHIVE_DATABASE and PGPASSWORD. With `schedule`, as of cron, it runs at these times until everything is archived. It takes the same keys as `jobs`,
-# and extraEnv, envFrom, extraVolumes and extraVolumeMounts as servers do.
+# and extraEnv, envFrom, extraVolumes and extraVolumeMounts as servers do. With the chart's users, it signs in as app unless its config has archive.access_key.
 archives: {}
 
 # Backups of the whole release (docs/backup.md): a CronJob for each shard and one for the offset service, each with a folder of its own in the target.
@@ -143,7 +151,7 @@ backup:
   extraVolumes: []
   extraVolumeMounts: []
 
-# The web console (docs/console.md), on the registries or the standalone server, behind the service NAME-console. Without acl, everybody who reaches it can read all messages.
+# The web console (docs/console.md), on the registries or the standalone server, behind the service NAME-console. With security.open, everybody who reaches it can read all messages.
 console:
   enabled: false
   readOnly: true

@@ -1,4 +1,5 @@
 mode: cluster
+tls: {extraNames: [messages.example.org, 192.0.2.7]}
 registry:
   replicas: 2
   antiAffinity: hard

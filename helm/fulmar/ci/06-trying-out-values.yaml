@@ -1,3 +1,4 @@
+security: {open: true}
 defaults:
   persistence: {enabled: false}
   antiAffinity: "off"

@@ -17,6 +17,7 @@ ingress:
   hosts: [messages.example.org]
   tls: [{secretName: messages, hosts: [messages.example.org]}]
 grpcRoute: {enabled: true, parentRefs: [{name: public, namespace: gateways}], hostnames: [messages.example.org]}
+security: {allowPlaintext: true}
 tls:
   enabled: true
   authority: true

@@ -134,11 +134,6 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- if .Values.serviceAccount.create }}{{ default (include "fulmar.fullname" .) .Values.serviceAccount.name }}{{ else }}{{ default "default" .Values.serviceAccount.name }}{{ end -}}
 {{- end -}}
 
-{{- define "fulmar.tlsSecret" -}}
-{{- if .Values.tls.certManager.enabled }}{{ include "fulmar.fullname" . }}-tls
-{{- else }}{{ required "tls.enabled needs tls.existingSecret, a secret of type kubernetes.io/tls, or tls.certManager" .Values.tls.existingSecret }}{{ end -}}
-{{- end -}}
-
 {{/* The names of all shards, a JSON list. */}}
 {{- define "fulmar.shards" -}}
 {{- $names := list -}}
@@ -174,14 +169,15 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 
 {{/*
 Where brokers announce themselves, a JSON list. Each registry has a service of its own whose name exists before its pod does: a name that does not exist yet would be
-looked up again only after minutes, and the new registry would know no broker until then. With tls.authority, the first two are called by their pods' names, for which older
+looked up again only after minutes, and the new registry would know no broker until then. With tls.authority and your own certificate, the first two are called by their pods' names, for which older
 certificates are good. An installed release keeps its number of such names, because a change would restart all brokers. Takes root, existing.
 */}}
 {{- define "fulmar.registryAddresses" -}}
 {{- $root := .root -}}
 {{- $name := printf "%s-registry" (include "fulmar.fullname" $root) -}}
 {{- $byPod := 0 -}}
-{{- if and $root.Values.tls.enabled $root.Values.tls.authority -}}
+{{- $tls := (include "fulmar.security" $root | fromJson).tls -}}
+{{- if and $tls.authority (not $tls.generated) -}}
   {{- $byPod = min 2 $root.Values.registry.replicas -}}
   {{- with get .existing (printf "%s-shard-0" (include "fulmar.fullname" $root)) -}}
     {{- $byPod = regexFindAll "-registry-pods[.]" (dig "spec" "template" "metadata" "annotations" "fulmar.yaml" "" .) -1 | len | default $root.Values.registry.replicas -}}
@@ -230,9 +226,9 @@ certificates are good. An installed release keeps its number of such names, beca
 
 {{/* Options with which fulmarctl calls the release from a job, a JSON list. */}}
 {{- define "fulmar.clientOptions" -}}
-{{- $tls := .Values.tls -}}
-{{- if and $tls.enabled $tls.authority }}{{ list "--tls" "--ca=/etc/fulmar/tls/ca.crt" | toJson }}
-{{- else if and $tls.enabled (eq $tls.mode "only") }}{{ list "--tls" "--insecure-skip-verify" | toJson }}
+{{- $tls := (include "fulmar.security" . | fromJson).tls -}}
+{{- if $tls.authority }}{{ list "--tls" "--ca=/etc/fulmar/tls/ca.crt" | toJson }}
+{{- else if eq $tls.mode "only" }}{{ list "--tls" "--insecure-skip-verify" | toJson }}
 {{- else }}[]{{ end -}}
 {{- end -}}
 
@@ -240,8 +236,7 @@ certificates are good. An installed release keeps its number of such names, beca
 {{- define "fulmar.clientEnv" -}}
 - name: FULMAR_ENDPOINT
   value: {{ include "fulmar.fullname" . }}:{{ .Values.service.port }}
-{{- if .Values.acl.existingSecret }}
-{{- $secret := required "acl.existingSecret needs acl.jobsSecret, the credentials of an administrator for the chart's jobs" .Values.acl.jobsSecret }}
+{{- with $secret := (include "fulmar.security" . | fromJson).users.jobsSecret }}
 - name: FULMAR_ACCESS_KEY
   valueFrom: {secretKeyRef: {name: {{ $secret }}, key: access-key}}
 - name: FULMAR_SECRET

@@ -1,3 +1,18 @@
+{{/* The values `jobs`, with what they take from `defaults`, as JSON. */}}
+{{- define "fulmar.jobValues" -}}
+{{- $jobs := pick (deepCopy .Values.defaults) "nodeSelector" "tolerations" "priorityClassName" "hostAliases" "dnsPolicy" "dnsConfig" "runtimeClassName" "schedulerName" -}}
+{{- include "fulmar.overlay" (dict "base" $jobs "over" .Values.jobs) -}}
+{{- toJson $jobs -}}
+{{- end -}}
+
+{{/* What the containers of all jobs have in common. */}}
+{{- define "fulmar.jobContainer" -}}
+image: {{ include "fulmar.image" (dict "root" .) }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
+resources: {{- toYaml .Values.jobs.resources | nindent 2 }}
+{{- end -}}
+
 {{/*
 The pod of a job that runs fulmarctl against the release. Takes
   root, restartPolicy
@@ -6,9 +21,9 @@ The pod of a job that runs fulmarctl against the release. Takes
 */}}
 {{- define "fulmar.client" -}}
 {{- $root := .root -}}
-{{- $jobs := pick (deepCopy $root.Values.defaults) "nodeSelector" "tolerations" "priorityClassName" "hostAliases" "dnsPolicy" "dnsConfig" "runtimeClassName" "schedulerName" -}}
-{{- include "fulmar.overlay" (dict "base" $jobs "over" $root.Values.jobs) -}}
-{{- $authority := and $root.Values.tls.enabled $root.Values.tls.authority -}}
+{{- $jobs := include "fulmar.jobValues" $root | fromJson -}}
+{{- $tls := (include "fulmar.security" $root | fromJson).tls -}}
+{{- $authority := $tls.authority -}}
 metadata:
   labels: {{- include "fulmar.labels" $root | nindent 4 }}
     {{- with $jobs.podLabels }}
@@ -24,13 +39,10 @@ spec:
   {{- include "fulmar.podSettings" (dict "root" $root "values" $jobs) | nindent 2 }}
   containers:
     - name: fulmarctl
-      image: {{ include "fulmar.image" (dict "root" $root) }}
-      imagePullPolicy: {{ $root.Values.image.pullPolicy }}
-      securityContext: {{- toYaml $root.Values.securityContext | nindent 8 }}
+      {{- include "fulmar.jobContainer" $root | nindent 6 }}
       command: [fulmarctl]
       args: {{- concat (include "fulmar.clientOptions" $root | fromJsonArray) .command | toYaml | nindent 8 }}
       env: {{- include "fulmar.clientEnv" $root | nindent 8 }}
-      resources: {{- toYaml $jobs.resources | nindent 8 }}
       {{- if or $authority .file }}
       volumeMounts:
         {{- if $authority }}
@@ -44,7 +56,7 @@ spec:
   volumes:
     {{- if $authority }}
     - name: authority
-      secret: {secretName: {{ include "fulmar.tlsSecret" $root }}, items: [{key: ca.crt, path: ca.crt}]}
+      secret: {secretName: {{ $tls.secret }}, items: [{key: ca.crt, path: ca.crt}]}
     {{- end }}
     {{- if .file }}
     - name: file

@@ -2,6 +2,7 @@
 {{- define "fulmar.pod" -}}
 {{- $root := .root -}}
 {{- $values := .values -}}
+{{- $security := include "fulmar.security" $root | fromJson -}}
 metadata:
   labels: {{- .selector | nindent 4 }}
     {{- with $root.Values.commonLabels }}
@@ -14,6 +15,18 @@ metadata:
     # The pod's configuration file. Here, a wrong one stops only new pods: the others keep theirs, even when they restart.
     fulmar.yaml: |
       {{- toYaml .config | nindent 6 }}
+    {{- if $security.users.generated }}
+    # For `kubectl exec POD -- fulmarctl`. That gives nothing away, because the pod has the secrets of all users.
+    profiles.yaml: |
+      default:
+        endpoint: localhost:8081
+        access-key: admin
+        secret-file: /etc/fulmar/admin/secret
+        {{- if $security.tls.secret }}
+        tls: true
+        insecure-skip-verify: true  # The call does not leave the pod.
+        {{- end }}
+    {{- end }}
     {{- with $values.podAnnotations }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -64,6 +77,9 @@ spec:
         - name: FULMAR_ZONE_KUBERNETES_NODE
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         {{- end }}
+        {{- if $security.users.generated }}
+        - {name: FULMAR_PROFILES, value: /etc/fulmar/admin/profiles.yaml}
+        {{- end }}
         {{- $console := and ($root.Values.console).enabled (has .component (list "registry" "standalone")) }}
         {{- if $console }}
         - {name: FULMAR_CONSOLE_LISTEN, value: {{ dig "console.listen" (regexReplaceAll "[0-9]+$" (get $.config "server.listen") "9480") $.config | quote }}}
@@ -101,11 +117,14 @@ spec:
       volumeMounts:
         - {name: data, mountPath: /data}
         - {name: config, mountPath: /etc/fulmar/config, readOnly: true}
-        {{- if $root.Values.tls.enabled }}
+        {{- if $security.tls.secret }}
         - {name: tls, mountPath: /etc/fulmar/tls, readOnly: true}
         {{- end }}
-        {{- if $root.Values.acl.existingSecret }}
+        {{- if $security.users }}
         - {name: acl, mountPath: /etc/fulmar/acl, readOnly: true}
+        {{- end }}
+        {{- if $security.users.generated }}
+        - {name: admin, mountPath: /etc/fulmar/admin, readOnly: true}
         {{- end }}
         {{- with $values.extraVolumeMounts }}
         {{- toYaml . | nindent 8 }}
@@ -120,13 +139,21 @@ spec:
     - name: data
       emptyDir: {}
     {{- end }}
-    {{- if $root.Values.tls.enabled }}
+    {{- if $security.tls.secret }}
     - name: tls
-      secret: {secretName: {{ include "fulmar.tlsSecret" $root }}, defaultMode: 0440}
+      secret: {secretName: {{ $security.tls.secret }}, defaultMode: 0440}
     {{- end }}
-    {{- with $root.Values.acl.existingSecret }}
+    {{- with $security.users.secret }}
     - name: acl
       secret: {secretName: {{ . }}, defaultMode: 0440}
+    {{- end }}
+    {{- if $security.users.generated }}
+    - name: admin
+      projected:
+        defaultMode: 0440
+        sources:
+          - downwardAPI: {items: [{path: profiles.yaml, fieldRef: {fieldPath: "metadata.annotations['profiles.yaml']"}}]}
+          - secret: {name: {{ include "fulmar.fullname" $root }}-admin, optional: true, items: [{key: secret, path: secret}]}
     {{- end }}
     {{- with $values.extraVolumes }}
     {{- toYaml . | nindent 4 }}
@@ -147,9 +174,9 @@ So all pods of a release get one level. OpenShift gives them that of their proje
 {{- toYaml $context -}}
 {{- end -}}
 
-{{/* What pods of servers and of jobs have in common. Takes root, values, and perhaps callsKubernetes. */}}
+{{/* What pods of servers and of jobs have in common. Takes root, values, and perhaps account and callsKubernetes. */}}
 {{- define "fulmar.podSettings" -}}
-serviceAccountName: {{ include "fulmar.serviceAccount" .root }}
+serviceAccountName: {{ default (include "fulmar.serviceAccount" .root) .account }}
 automountServiceAccountToken: {{ default false .callsKubernetes }}
 enableServiceLinks: false
 securityContext: {{- include "fulmar.podSecurityContext" .root | nindent 2 }}
@@ -187,13 +214,16 @@ Takes root, values, component, own.
   {{- $_ := set $config "broker.index.block_cache_bytes" (printf "%dMiB" (max 8 (div $memory 8) | min 65536)) -}}
   {{- $_ := set $config "broker.index.memtable_bytes" (printf "%dMiB" (max 4 (div $memory 16) | min 1024)) -}}
 {{- end -}}
-{{- if .root.Values.tls.enabled -}}
-  {{- $_ := set $config "server.tls.mode" .root.Values.tls.mode -}}
+{{- $security := include "fulmar.security" .root | fromJson -}}
+{{- if $security.tls.secret -}}
+  {{- $_ := set $config "server.tls.mode" $security.tls.mode -}}
   {{- $_ := set $config "server.tls.certificate" "/etc/fulmar/tls/tls.crt" -}}
   {{- $_ := set $config "server.tls.key" "/etc/fulmar/tls/tls.key" -}}
-  {{- if .root.Values.tls.authority }}{{ $_ := set $config "server.tls.authority" "/etc/fulmar/tls/ca.crt" }}{{ end -}}
+  {{- if $security.tls.authority }}{{ $_ := set $config "server.tls.authority" "/etc/fulmar/tls/ca.crt" }}{{ end -}}
 {{- end -}}
-{{- if .root.Values.acl.existingSecret }}{{ $_ := set $config "security.acl" "/etc/fulmar/acl/acl.yaml" }}{{ end -}}
+{{- if $security.users }}{{ $_ := set $config "security.acl" "/etc/fulmar/acl/acl.yaml" }}{{ end -}}
+{{- if $security.open }}{{ $_ := set $config "security.open" true }}{{ end -}}
+{{- if $security.plaintext }}{{ $_ := set $config "security.allow_plaintext" true }}{{ end -}}
 {{- range list .own .root.Values.config .values.config }}{{ include "fulmar.overlay" (dict "base" $config "over" .) }}{{ end -}}
 {{- include "fulmar.spellModes" $config -}}
 {{- toYaml $config -}}
@@ -215,7 +245,7 @@ the chart's own; otherwise it only changes the times.
   {{- $given := default dict (get $.values $name) -}}
   {{- $handlers := pick $given "exec" "grpc" "httpGet" "tcpSocket" -}}
   {{- if not $handlers -}}
-    {{- if and $.root.Values.tls.enabled (eq $.root.Values.tls.mode "only") -}}
+    {{- if eq (include "fulmar.security" $.root | fromJson).tls.mode "only" -}}
       {{- $_ := set $probe "exec" (dict "command" (list "fulmar" "health" "--config=/etc/fulmar/config/fulmar.yaml" (printf "--service=%s" $probe.service))) -}}
     {{- else -}}
       {{- $_ := set $probe "grpc" (dict "port" 8081 "service" $probe.service) -}}

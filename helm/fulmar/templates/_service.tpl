@@ -1,8 +1,8 @@
 {{/* The gRPC port of a service. Takes root, port. */}}
 {{- define "fulmar.grpcPort" -}}
-{{- $tls := .root.Values.tls -}}
+{{- $tls := (include "fulmar.security" .root | fromJson).tls -}}
 {{- $protocol := .root.Values.service.appProtocol -}}
-{{- if eq $protocol "auto" }}{{ $protocol = and $tls.enabled (eq $tls.mode "only") | ternary "https" "kubernetes.io/h2c" }}{{ end -}}
+{{- if eq $protocol "auto" }}{{ $protocol = eq $tls.mode "only" | ternary "https" "kubernetes.io/h2c" }}{{ end -}}
 name: grpc
 port: {{ .port }}
 targetPort: grpc

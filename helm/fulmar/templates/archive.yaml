@@ -47,8 +47,11 @@ spec:
 {{- $values := pick (deepCopy $root.Values.defaults) "nodeSelector" "tolerations" "priorityClassName" "hostAliases" "dnsPolicy" "dnsConfig" "runtimeClassName" "schedulerName" -}}
 {{- include "fulmar.overlay" (dict "base" $values "over" .archive) -}}
 {{- $config := dict "archive.metrics" (has "IPv6" $root.Values.service.ipFamilies | ternary "[::]:9464" "0.0.0.0:9464") "archive.endpoints" (list (printf "%s.%s:%v" (include "fulmar.fullname" $root) (include "fulmar.domain" $root) $root.Values.service.port)) -}}
-{{- $tls := and $root.Values.tls.enabled (eq $root.Values.tls.mode "only") -}}
+{{- $security := include "fulmar.security" $root | fromJson -}}
+{{- $tls := eq $security.tls.mode "only" -}}
 {{- if $tls }}{{ $config = merge $config (dict "archive.tls.mode" "on" "archive.tls.authority" "/etc/fulmar/tls/ca.crt") }}{{ end -}}
+{{- $asApp := and $security.users.generated (not (hasKey (default dict .archive.config) "archive.access_key")) -}}
+{{- if $asApp }}{{ $config = merge $config (dict "archive.access_key" "app" "archive.secret_file" "/etc/fulmar/app/secret") }}{{ end -}}
 {{- if .archive.schedule }}{{ $_ := set $config "archive.once" true }}{{ end -}}
 {{- include "fulmar.overlay" (dict "base" $config "over" (default dict .archive.config)) -}}
 {{- include "fulmar.spellModes" $config -}}
@@ -89,6 +92,9 @@ spec:
         {{- if $tls }}
         - {name: tls, mountPath: /etc/fulmar/tls, readOnly: true}
         {{- end }}
+        {{- if $asApp }}
+        - {name: app, mountPath: /etc/fulmar/app, readOnly: true}
+        {{- end }}
         {{- with .archive.extraVolumeMounts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -97,7 +103,11 @@ spec:
       downwardAPI: {items: [{path: fulmar.yaml, fieldRef: {fieldPath: "metadata.annotations['fulmar.yaml']"}}]}
     {{- if $tls }}
     - name: tls
-      secret: {secretName: {{ include "fulmar.tlsSecret" $root }}, items: [{key: ca.crt, path: ca.crt}]}
+      secret: {secretName: {{ $security.tls.secret }}, items: [{key: ca.crt, path: ca.crt}]}
+    {{- end }}
+    {{- if $asApp }}
+    - name: app
+      secret: {secretName: {{ include "fulmar.fullname" $root }}-app, defaultMode: 0440, items: [{key: secret, path: secret}]}
     {{- end }}
     {{- with .archive.extraVolumes }}
     {{- toYaml . | nindent 4 }}

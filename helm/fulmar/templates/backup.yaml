@@ -35,6 +35,7 @@ spec:
 {{- define "fulmar.backupPod" -}}
 {{- $root := .root -}}
 {{- $backup := $root.Values.backup -}}
+{{- $security := include "fulmar.security" $root | fromJson -}}
 {{- $server := dict -}}
 {{- include "fulmar.fillValues" (dict "root" $root "component" .component "shard" .shard "into" $server) -}}
 {{- if or (not $server.persistence.enabled) (has "ReadWriteOncePod" $server.persistence.accessModes) -}}
@@ -86,10 +87,10 @@ spec:
         {{- if $backup.existingClaim }}
         - {name: backup, mountPath: /backup}
         {{- end }}
-        {{- if $root.Values.tls.enabled }}
+        {{- if $security.tls.secret }}
         - {name: tls, mountPath: /etc/fulmar/tls, readOnly: true}
         {{- end }}
-        {{- if $root.Values.acl.existingSecret }}
+        {{- if $security.users }}
         - {name: acl, mountPath: /etc/fulmar/acl, readOnly: true}
         {{- end }}
         {{- with $backup.extraVolumeMounts }}
@@ -102,11 +103,11 @@ spec:
     - name: backup
       persistentVolumeClaim: {claimName: {{ . }}}
     {{- end }}
-    {{- if $root.Values.tls.enabled }}
+    {{- if $security.tls.secret }}
     - name: tls
-      secret: {secretName: {{ include "fulmar.tlsSecret" $root }}, defaultMode: 0440}
+      secret: {secretName: {{ $security.tls.secret }}, defaultMode: 0440}
     {{- end }}
-    {{- with $root.Values.acl.existingSecret }}
+    {{- with $security.users.secret }}
     - name: acl
       secret: {secretName: {{ . }}, defaultMode: 0440}
     {{- end }}

@@ -24,7 +24,7 @@ spec:
       port: {{ .Values.http.port | default 9481 }}
       targetPort: http
       {{- if .Values.service.appProtocol }}
-      appProtocol: {{ and .Values.tls.enabled (eq .Values.tls.mode "only") | ternary "https" "http" }}
+      appProtocol: {{ eq (include "fulmar.security" . | fromJson).tls.mode "only" | ternary "https" "http" }}
       {{- end }}
       {{- with .Values.http.nodePort }}
       nodePort: {{ . }}

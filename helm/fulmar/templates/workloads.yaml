@@ -27,6 +27,7 @@
 {{- $_ := set $names .name (eq .component "registry" | ternary 0 $values.replicas) -}}
 {{- end -}}
 {{- include "fulmar.keepServers" (dict "root" . "existing" $existing "names" $names) -}}
+{{- include "fulmar.checkSecurity" (dict "root" . "existing" $existing) -}}
 
 {{- range $workloads }}
 ---
