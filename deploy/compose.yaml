@@ -11,6 +11,7 @@
 x-fulmar: &fulmar
   image: fulmar:${FULMAR_TAG:-0.4.0}
   environment:
+    FULMAR_SECURITY_OPEN: "true"  # There are no users, so publish the ports only on 127.0.0.1.
     FULMAR_REGISTRY_ROUTE_MODE: gateway
     FULMAR_REGISTRY_OFFSET_ENDPOINTS: offset:8081
     FULMAR_BROKER_OFFSET_ENDPOINTS: offset:8081
