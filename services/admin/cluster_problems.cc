@@ -238,6 +238,14 @@ void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem
   }
 }
 
+void LookAtAccess(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  std::set<std::string> open;
+  for (const ServiceStatus& process : status.services()) {
+    if (process.open()) open.insert(process.endpoint());
+  }
+  if (!open.empty()) problems.push_back(MakeProblem("open_to_everybody", {{"endpoints", absl::StrJoin(open, ", ")}}));
+}
+
 // A peer has a row for each of its logs, but one clock.
 void LookAtClocks(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
   std::map<std::string, int64_t> ahead;
@@ -406,6 +414,7 @@ std::vector<Problem> ProblemsOf(const GetClusterStatusResponse& status) {
   LookAtProcesses(status, problems);
   LookAtFreeSpace(status, problems);
   LookAtClocks(status, problems);
+  LookAtAccess(status, problems);
   LookAtFormats(status, problems);
   LookAtFormatVersions(status, problems);
   LookAtZones(status, problems);

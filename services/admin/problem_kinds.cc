@@ -127,6 +127,9 @@ constexpr ProblemKind kProblemKinds[] = {
      "less",
      "finish a replacement with `fulmarctl node replace`, or stop a machine that is not meant to take part and run "
      "`fulmarctl shard remove`"},
+    {"open_to_everybody", Severity::kNote,
+     "everybody who can reach these servers may read, send and delete everything: {endpoints}",
+     "unless you trust the whole network, close them with `fulmar secure`: see docs/security.md"},
     {"rights_doubtful", Severity::kNote, "the file of users does not do what it seems to say: {detail}",
      "correct it; `fulmarctl acl show FILE` lists all such lines"},
     {"zone_stops_log", Severity::kNote,

@@ -22,8 +22,8 @@ namespace fulmar {
          "on the dead letters of that group.")                                                                        \
   OPTION(std::string, secret_file, "", Any(), kRestart, "File with the secret key of archive.access_key.")            \
   OPTION(std::string, database, "postgresql:///postgres", NotEmpty(), kRestart,                                       \
-         "PostgreSQL database: a connection URI or string. Leave the password to PGPASSFILE or PGPASSWORD, because "  \
-         "fulmar config --check prints this value.")                                                                  \
+         "PostgreSQL database: a connection URI or string. The password can also come from PGPASSFILE or "            \
+         "PGPASSWORD.")                                                                                               \
   OPTION(std::string, table, "fulmar_messages", NotEmpty(), kRestart,                                                 \
          "Table for the messages. The archive creates it, and others whose names begin in the same way.")             \
   OPTION(std::string, group, "fulmar-archive", NotEmpty(), kRestart,                                                  \

@@ -18,10 +18,6 @@ std::string_view HostOf(std::string_view authority) {
   return authority.substr(0, authority.find(':'));
 }
 
-bool IsThisMachine(std::string_view address) {
-  return address == "::1" || address.starts_with("127.") || address.starts_with("::ffff:127.");
-}
-
 }  // namespace
 
 absl::StatusOr<Guards> Guards::Create(std::string_view url, const std::vector<std::string>& proxies,
@@ -77,11 +73,11 @@ bool Guards::IsProxy(std::string_view address) const {
 Sender Guards::SenderOf(const RequestHead& head) const {
   std::vector<std::string> hops =
       absl::StrSplit(head.Header("x-forwarded-for"), absl::ByAnyChar(", \t"), absl::SkipEmpty());
-  if (hops.empty() || !IsProxy(head.peer)) return {head.peer, head.is_tls || IsThisMachine(head.peer)};
+  if (hops.empty() || !IsProxy(head.peer)) return {head.peer, head.is_tls || security::IsThisMachine(head.peer)};
   while (hops.size() > 1 && IsProxy(hops.back())) hops.pop_back();
   const std::string address = hops.back().substr(0, hops.back().find('%'));
   return {security::ParseAddress(address) ? address : "unknown",
-          head.Header("x-forwarded-proto") == "https" || IsThisMachine(address)};
+          head.Header("x-forwarded-proto") == "https" || security::IsThisMachine(address)};
 }
 
 }  // namespace fulmar::http1

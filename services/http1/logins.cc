@@ -78,7 +78,8 @@ absl::StatusOr<security::Caller> Logins::Identify(std::string_view authorization
     return absl::UnauthenticatedError("the login has expired; log in again");
   const std::string now = absl::FormatTime("%Y%m%dT%H%M%SZ", clock_.Now(), absl::UTCTimeZone());
   const std::string signature = security::AuthorizationHeader(credentials->access_key, SecretOf(*credentials), now);
-  return access_.Admit({.authorization = signature, .date_time = now, .address = address, .may_be_service = false});
+  return access_.Admit(
+      {.authorization = signature, .date_time = now, .address = address, .may_be_service = false, .is_private = true});
 }
 
 std::string Logins::SecretOf(const Credentials& credentials) const {

@@ -253,7 +253,7 @@ void LookAtCluster(Session& session, Findings& findings) {
   const auto status = CallAdmin(session, &admin::v1::AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
   if (!status.ok()) return;
   for (const admin::Problem& problem : AllProblems(session, *status)) {
-    const bool is_of_setup = problem.code == "upgrade_not_finalized" || problem.code == "rights_doubtful" || problem.code == "never_backed_up" || problem.code.starts_with("zone_");
+    const bool is_of_setup = problem.code == "upgrade_not_finalized" || problem.code == "rights_doubtful" || problem.code == "open_to_everybody" || problem.code == "never_backed_up" || problem.code.starts_with("zone_");
     if (problem.severity == admin::Severity::kNote && !is_of_setup) continue;
     const bool down = problem.severity == admin::Severity::kDown && problem.code != "no_broker";  // a new cluster has none yet
     findings.Add({down ? Verdict::kBad : Verdict::kDoubtful, problem.text, problem.remedy});

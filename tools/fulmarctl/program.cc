@@ -29,11 +29,13 @@ namespace {
 // signal. The shell runs the trap when its present command has ended, and goes on only if that has succeeded.
 constexpr char kOutlastSigterm[] = "trap '[ $? = 0 ] || exit 143' TERM; ";
 
+// A program that handles messages must not get fulmarctl's own credentials.
 std::vector<std::string> EnvironmentWith(const std::map<std::string, std::string>& variables) {
   std::vector<std::string> entries;
   for (char** entry = environ; *entry != nullptr; ++entry) {
     const std::string_view text = *entry;
-    if (!variables.contains(std::string(text.substr(0, text.find('='))))) entries.emplace_back(text);
+    const std::string name(text.substr(0, text.find('=')));
+    if (name != "FULMAR_SECRET" && name != "FULMAR_TOKEN" && !variables.contains(name)) entries.emplace_back(text);
   }
   for (const auto& [name, value] : variables) entries.push_back(absl::StrCat(name, "=", value));
   return entries;

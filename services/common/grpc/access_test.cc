@@ -112,7 +112,7 @@ TEST_F(AccessTest, EachServiceAnswersThoseItIsFor) {
 
 TEST_F(AccessTest, WhoGuessesSecretsWaitsForHisAnswers) {
   KnowUsers();
-  for (int i = 0; i < security::AccessControl::kGuessesPerSecond; ++i) access_.Admit({.authorization = "", .date_time = "", .address = ""});
+  for (int i = 0; i < security::AccessOptions().guesses_per_second; ++i) access_.Admit({.authorization = "", .date_time = "", .address = ""});
   const absl::Time begin = absl::Now();
 
   EXPECT_EQ(Open("users", "app", "another-secret"), kUnauthenticated);
@@ -149,7 +149,7 @@ TEST_F(AccessTest, WhoSignedWronglyWaitsForItsTurnWithTheNextCallsOfTheConnectio
 
 TEST_F(AccessTest, GuessesOverNewConnectionsAreAnsweredInTurnAndOthersAtOnce) {
   KnowUsers();
-  constexpr int kAtOnce = security::AccessControl::kGuessesPerSecond, kGuesses = 3 * kAtOnce;
+  constexpr int kAtOnce = security::AccessOptions().guesses_per_second, kGuesses = 3 * kAtOnce;
   const auto call = [this](const std::string& secret) {
     RawFields fields = GrpcRequest("/users/Open");
     fields.emplace_back("x-mq-date-time", kNow);

@@ -33,6 +33,8 @@ class CallContext {
   bool is_local() const { return is_local_; }
   // Its method is one that the right `view` allows, or one that needs no right.
   bool only_views() const { return only_views_; }
+  // Where the call is recorded if it is one of administration. Null: nowhere.
+  security::AuditTrail* audit_trail() const { return audit_trail_; }
   // Until the client's deadline; InfiniteDuration() without one, below 0 after it.
   absl::Duration Remaining() const;
 
@@ -63,6 +65,7 @@ class CallContext {
   bool is_certified_ = false;
   bool is_local_ = false, only_views_ = false;
   security::Caller caller_;
+  security::AuditTrail* audit_trail_ = nullptr;
   absl::Duration deadline_ = absl::InfiniteDuration();  // on the steady clock
   std::vector<Field> trailers_;
 };

@@ -83,12 +83,16 @@ std::string AuditText(const google::protobuf::Message& request) {
 
 void RpcService::Audit(const CallContext& context, const google::protobuf::Message& request) const {
   const security::Caller& caller = context.caller();
-  if (for_ != For::kAdmins || !caller.is_limited() || context.is_local()) return;
+  security::AuditTrail* const trail = context.audit_trail();
+  if (for_ != For::kAdmins || trail == nullptr || context.is_local()) return;
+  // An open server cannot tell people's reads from those that its processes repeat all the time.
+  if (!caller.is_limited() && context.only_views()) return;
   const std::string text = AuditText(request);
-  const security::AuditedCall call{caller.name(), caller.address(), context.Header(":path"), text};
-  if (!context.only_views()) return caller.audit_trail().LogAndKeep(call);
+  const std::string_view address = caller.is_limited() ? caller.address() : context.peer();
+  const security::AuditedCall call{caller.name(), address, context.Header(":path"), text};
+  if (!context.only_views()) return trail->LogAndKeep(call);
   // While a console is open, its registry asks the other processes every few seconds.
-  if (caller.rights()->service) return caller.audit_trail().LogOncePerMinute(call, request.SerializeAsString());
+  if (caller.rights()->service) return trail->LogOncePerMinute(call, request.SerializeAsString());
   security::AuditTrail::Log(call);
 }
 
@@ -250,7 +254,9 @@ void RpcDispatcher::Start(ServerCall& call, const Served& served) {
     call.is_refused_ = true;
     return;
   }
-  call.context().only_views_ = served.need == security::Need::kView || served.need == security::Need::kKnown;
+  CallContext& context = call.context();
+  context.only_views_ = served.need == security::Need::kView || served.need == security::Need::kViewOwn || served.need == security::Need::kKnown;
+  if (options_.access != nullptr) context.audit_trail_ = options_.access->TrailOf(context.caller());
   const RpcService::Method& method = *served.method;
   if (!method.reads_request) {
     call.begun_ = true;

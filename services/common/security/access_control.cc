@@ -34,8 +34,8 @@ std::string UserText(std::string_view access_key) {
   return access_key.empty() ? "a caller without credentials" : absl::StrCat("user '", access_key, "'");
 }
 
-// For a signature that opens everything: whoever sees one cannot use it for ever. Clients sign their local time, which is up to 14 hours off, and one
-// of them in another format, so the dates of other users say little and are not looked at.
+// Whoever has seen a signature must not be able to use it for ever. The limit cannot be much shorter, because most clients sign their local time, which
+// is up to 14 hours off. The client for Rust uses the second format.
 bool IsOfToday(std::string_view date_time, absl::Time now) {
   absl::Time signed_at;
   const bool is_read = absl::ParseTime("%E4Y%m%dT%H%M%SZ", date_time, &signed_at, nullptr) || absl::ParseTime(absl::RFC3339_full, date_time, &signed_at, nullptr);
@@ -75,13 +75,13 @@ struct AccessControl::Counters {
   common::LogLimiter failures{kLogPeriod}, denied{kLogPeriod};
 };
 
-AccessControl::AccessControl(common::Clock& clock, common::Metrics& metrics, int guesses_per_second)
+AccessControl::AccessControl(common::Clock& clock, common::Metrics& metrics, AccessOptions options)
     : clock_(clock),
       counters_(std::make_unique<Counters>(metrics)),
       audit_trail_(std::make_unique<AuditTrail>(clock)),
       tokens_(std::make_unique<Tokens>(clock, metrics)),
-      guesses_per_second_(guesses_per_second),
-      failures_left_(guesses_per_second),
+      options_(options),
+      failures_left_(options.guesses_per_second),
       refilled_(clock.Steady()) {}
 
 AccessControl::~AccessControl() = default;
@@ -163,12 +163,18 @@ absl::StatusOr<std::shared_ptr<const User>> AccessControl::Authenticate(const Pr
   seen.source = SourceOf(proof.address, access_key);
   if (user == nullptr && access_key.empty()) return fail("no_credentials", "this server requires authentication: give the client its access key and secret");
   if (!access_key.empty()) {
+    // A signature covers too little to stop its replay. The answer says nothing about the secret, so this call is no guess.
+    if (!proof.is_private && !options_.allows_plaintext && !IsThisMachine(proof.address)) {
+      seen.credentials = Caller::Credentials::kNone;
+      return fail("plaintext", "users on other machines need TLS: switch it on in the client, or set security.allow_plaintext on the servers");
+    }
     if (proof.date_time.empty()) return fail("malformed", "the header x-mq-date-time is missing, which the signature must cover");
     if (user == nullptr) return fail("unknown_user", "the access key is not known, or the secret is wrong");
     if (!SameMac(Expected(user, proof.date_time), shown.mac)) return fail("signature", "the access key is not known, or the secret is wrong");
     seen.credentials = Caller::Credentials::kGood;
-    if (user->rights.service && !IsOfToday(proof.date_time, clock_.Now()))
-      return fail("date", "this user is for Fulmar's own servers, and the signature is not from today: check the clocks of all machines");
+    if (proof.signs_time && !IsOfToday(proof.date_time, clock_.Now()))
+      return fail("date", absl::StrCat("the signed time '", common::CutText(proof.date_time, kMaxToldName), "' (x-mq-date-time) is not within a day of the server's, ",
+                                       absl::FormatTime(absl::RFC3339_sec, clock_.Now(), absl::UTCTimeZone()), ": check both clocks, and the client's calendar"));
     if (user->rights.service && !proof.may_be_service) return fail("certificate", "this user is for Fulmar's own servers, which must show a certificate");
   }
   const absl::StatusOr<std::shared_ptr<const User>> current = Current(user, proof.address);
@@ -240,7 +246,7 @@ Mac AccessControl::Expected(const std::shared_ptr<const User>& user, std::string
 absl::Duration AccessControl::TakePenalty() {
   const absl::Duration now = clock_.Steady();
   absl::MutexLock lock(&mutex_);
-  failures_left_ = std::min<double>(guesses_per_second_, failures_left_ + absl::ToDoubleSeconds(now - refilled_) * guesses_per_second_);
+  failures_left_ = std::min<double>(guesses_per_second(), failures_left_ + absl::ToDoubleSeconds(now - refilled_) * guesses_per_second());
   refilled_ = now;
   if (failures_left_ < 1) return kPenalty;
   failures_left_ -= 1;
@@ -251,7 +257,7 @@ absl::Status AccessControl::Denied(const Caller& caller, std::string_view action
   const std::string object = absl::StrCat(kind, " '", common::CutText(name, kMaxToldName), "'");
   counters_->Denied(action).Add();
   Audit(counters_->denied, "access_denied", {{"user", caller.name()}, {"from", caller.address()}, {"action", action}, {"object", object}});
-  const std::string_view right = kind == "group" ? "groups" : action;  // as the file of users calls it
+  const std::string_view right = kind == "group" && action == "sub" ? "groups" : action;  // as the file of users calls it
   return errors::Unauthorized(absl::StrCat(UserText(caller.seen_->user->access_key), " lacks the right '", right, "' on ", object));
 }
 
@@ -289,6 +295,14 @@ absl::Status Caller::CheckConsume(std::string_view group, std::string_view topic
   return CheckSub(topic);
 }
 
+absl::Status Caller::CheckManageTopic(std::string_view topic) const {
+  return Check("manage", "topic", topic, [&](const Rights& rights) { return rights.MayManageTopic(topic); });
+}
+
+absl::Status Caller::CheckManageGroup(std::string_view group) const {
+  return Check("manage", "group", group, [&](const Rights& rights) { return rights.MayManageGroup(group); });
+}
+
 absl::Status Caller::CheckAdmin(std::string_view method) const {
   return Check("admin", "method", method, [](const Rights& rights) { return rights.admin; });
 }
@@ -313,6 +327,8 @@ absl::Status Caller::CheckNeed(Need need, std::string_view method) const {
       FULMAR_RETURN_IF_ERROR(CheckNeed(Need::kGroup, method));
       return Check("sub", "topic", kAny, [](const Rights& rights) { return !rights.sub.empty(); });
     case Need::kView: return Check("view", "method", method, [](const Rights& rights) { return rights.view || rights.admin; });
+    case Need::kViewOwn: return Check("view", "method", method, [](const Rights& rights) { return rights.view || rights.admin || !rights.manage.empty(); });
+    case Need::kManage: return Check("admin", "method", method, [](const Rights& rights) { return rights.admin || !rights.manage.empty(); });
     case Need::kAdmin: return CheckAdmin(method);
     case Need::kService: break;
   }
@@ -363,12 +379,6 @@ bool Caller::RenewBy(const Caller& later) const {
   return true;
 }
 
-AuditTrail& Caller::audit_trail() const { return seen_->control.audit_trail(); }
-
 std::string Caller::ToPassOn() const { return absl::StrCat(seen_->address, "/", seen_->user->token ? kOfToken : seen_->user->access_key); }
-
-void LogAdminCall(const Caller& caller, std::string_view method, std::string_view request) {
-  AuditTrail::Log({caller.name(), caller.address(), method, request});
-}
 
 }  // namespace fulmar::security

@@ -41,6 +41,8 @@ enum class Need {
   kGroup,    // to be a member of some group
   kConsume,  // to receive from some topic as some group
   kView,     // `view` or `admin`; such a call changes nothing
+  kViewOwn,  // the same, or to manage anything; the method narrows its answer to what the caller manages
+  kManage,   // `admin`, or to manage anything; the method checks the names
   kAdmin,
   kService,
 };
@@ -63,6 +65,10 @@ class Caller {
   absl::Status CheckRoute(std::string_view topic) const;
   // `group` may be empty where the protocol lets clients receive without one: then any group will do.
   absl::Status CheckConsume(std::string_view group, std::string_view topic) const;
+  absl::Status CheckManageTopic(std::string_view topic) const;
+  absl::Status CheckManageGroup(std::string_view group) const;
+  // Whether the caller's use of a missing topic or group may create it, by the rights when the call began.
+  bool MayCreate() const { return !is_limited() || (rights() != nullptr && rights()->create); }
   // `method` is what is asked for, for the audit log.
   absl::Status CheckAdmin(std::string_view method) const;
   absl::Status CheckService(std::string_view method) const;
@@ -88,8 +94,6 @@ class Caller {
   // The token's key is being fetched. The transport holds the call, and asks again after kKeysPause with this as Proof::awaits_keys_since.
   std::optional<absl::Duration> awaits_keys_since() const { return seen_ == nullptr ? std::nullopt : seen_->awaits_keys_since; }
   static constexpr absl::Duration kKeysPause = absl::Milliseconds(100);
-  // The trail of this process. Only for a limited caller.
-  AuditTrail& audit_trail() const;
 
   // For logs: the access key, "anonymous", or "-" when nobody is asked.
   std::string_view name() const;
@@ -126,6 +130,13 @@ class Caller {
   std::shared_ptr<const Seen> seen_;
 };
 
+// What the configuration of a process says about its callers.
+struct AccessOptions {
+  int guesses_per_second = 20;
+  bool allows_plaintext = false;    // Signed calls from other machines need no TLS.
+  bool is_beyond_loopback = false;  // Other machines can reach one of its ports.
+};
+
 // Decides who makes a call. The one point that all calls of all services pass, before a method runs.
 //
 // Off until an ACL is given. Guessing secrets is made slow, but nobody is ever locked out by the failures of others, who may come from the
@@ -133,10 +144,9 @@ class Caller {
 // Threads: any.
 class AccessControl {
  public:
-  static constexpr int kGuessesPerSecond = 20;
   static constexpr absl::Duration kPenalty = absl::Seconds(1);
 
-  AccessControl(common::Clock& clock, common::Metrics& metrics, int guesses_per_second = kGuessesPerSecond);
+  AccessControl(common::Clock& clock, common::Metrics& metrics, AccessOptions options = {});
   ~AccessControl();
   AccessControl(const AccessControl&) = delete;
   AccessControl& operator=(const AccessControl&) = delete;
@@ -146,7 +156,11 @@ class AccessControl {
   // Null while it is off.
   std::shared_ptr<const Acl> acl() const;
   AuditTrail& audit_trail() { return *audit_trail_; }
-  int guesses_per_second() const { return guesses_per_second_; }
+  // The trail for this caller's administration, or null: a server that has no users and only listens on loopback keeps none.
+  AuditTrail* TrailOf(const Caller& caller) { return caller.is_limited() || options_.is_beyond_loopback ? audit_trail_.get() : nullptr; }
+  // Whether callers without credentials on other machines may do everything.
+  bool is_open() const { return options_.is_beyond_loopback && (!is_on() || acl()->is_open()); }
+  int guesses_per_second() const { return options_.guesses_per_second; }
   bool is_on() const { return is_on_.load(std::memory_order_acquire); }
   IssuerKeys& issuer_keys() const;
   // Another one after each Use(), and when the keys of an issuer have changed.
@@ -159,7 +173,8 @@ class AccessControl {
     std::string_view passed_for = {};           // the header kPassedForHeader
     bool may_be_service = true;                 // false: the processes of this cluster show certificates, and the other end has none
     std::string_view session_token = {};        // the header kSessionTokenHeader
-    bool is_private = false;                    // nobody on the way can read the call; otherwise no token counts
+    bool is_private = false;                    // nobody on the way can read the call; otherwise no token counts, nor a signature from elsewhere
+    bool signs_time = true;                     // false: `date_time` is the request of a classic client, which has no time
     std::optional<absl::Duration> awaits_keys_since = std::nullopt;  // of the Caller that an earlier try has given
   };
   // The headers of a call that this process makes to another one of its cluster, signed as Acl::service(). Both empty without one.
@@ -193,7 +208,7 @@ class AccessControl {
   const std::unique_ptr<Counters> counters_;
   const std::unique_ptr<AuditTrail> audit_trail_;
   const std::unique_ptr<Tokens> tokens_;
-  const int guesses_per_second_;
+  const AccessOptions options_;
   std::atomic<bool> is_on_ = false;
   mutable absl::Mutex mutex_;
   std::shared_ptr<const Acl> acl_ ABSL_GUARDED_BY(mutex_);  // null until the first Use()
@@ -203,9 +218,6 @@ class AccessControl {
   double failures_left_ ABSL_GUARDED_BY(mutex_) ;  // grows to guesses_per_second() within a second
   absl::Duration refilled_ ABSL_GUARDED_BY(mutex_);
 };
-
-// A line of the audit log about a call that needed the right `admin`, before it is carried out.
-void LogAdminCall(const Caller& caller, std::string_view method, std::string_view request);
 
 }  // namespace fulmar::security
 

@@ -33,7 +33,7 @@ class AccessControlTest : public ::testing::Test {
 
   sim::SimClock clock_;
   common::Metrics metrics_;
-  AccessControl control_{clock_, metrics_};
+  AccessControl control_{clock_, metrics_, {.allows_plaintext = true}};
 };
 
 TEST_F(AccessControlTest, WithoutAnAclEverybodyMayDoEverything) {
@@ -161,8 +161,34 @@ TEST_F(AccessControlTest, TheProcessesOfAClusterKnowEachOtherByTheUserWithTheRig
   EXPECT_TRUE(other.CheckService("Announce").ok() && other.CheckAdmin("DescribeTopic").ok() && other.CheckConsume("g", "t").ok());
 }
 
-// Whoever has seen one on its way could otherwise do everything for ever. Clients sign their local time, so nothing is asked of theirs.
-TEST_F(AccessControlTest, ASignatureOfTheClusterIsGoodForADay) {
+TEST_F(AccessControlTest, ASignatureFromAnotherMachineNeedsTls) {
+  AccessControl strict(clock_, metrics_);
+  strict.Use(*Acl::Parse("{users: {app: {secret: a-good-secret, pub: [t]}}, anonymous: {pub: [t]}}", "acl.yaml"));
+  const auto pub = [&](std::string_view secret, std::string_view address, bool is_private) {
+    const std::string header = AuthorizationHeader("app", secret, kNow);
+    return strict.Admit({.authorization = header, .date_time = kNow, .address = address, .is_private = is_private}).CheckPub("t");
+  };
+
+  EXPECT_THAT(std::string(pub(kSecret, "10.1.2.3", false).message()), AllOf(HasSubstr("need TLS"), HasSubstr("security.allow_plaintext")));
+  EXPECT_EQ(pub("another-secret", "10.1.2.3", false), pub(kSecret, "10.1.2.3", false));
+  EXPECT_TRUE(pub(kSecret, "10.1.2.3", true).ok());
+  for (const char* const address : {"127.0.0.6", "::1", "::ffff:127.0.0.1"}) EXPECT_TRUE(pub(kSecret, address, false).ok()) << address;
+  EXPECT_TRUE(strict.Admit({.authorization = "", .date_time = "", .address = "10.1.2.3"}).CheckPub("t").ok());
+}
+
+// Clients sign their local time as if it were UTC.
+TEST_F(AccessControlTest, AClientSignsATimeOfToday) {
+  Use("users: {app: {secret: a-good-secret, pub: [t]}}");
+  const auto is_taken = [&](std::string_view time) {
+    return control_.Admit({.authorization = AuthorizationHeader("app", kSecret, time), .date_time = time, .address = "::1"}).CheckPub("t").ok();
+  };
+
+  for (const char* const time : {"20260101T140000Z", "20251231T120000Z", "2026-01-01T08:00:00.123456789+08:00"}) EXPECT_TRUE(is_taken(time)) << time;
+  for (const char* const time : {"20190101T000000Z", "20260102T010000Z", "yesterday", "infinite-future"}) EXPECT_FALSE(is_taken(time)) << time;
+}
+
+// Whoever has seen one on its way could otherwise use it for ever.
+TEST_F(AccessControlTest, ASignatureIsGoodForADay) {
   Use("users: {app: {secret: a-good-secret, pub: [t]}, fulmar: {secret: our-own-secret, service: true}}");
   const AccessControl::OwnProof own = control_.SignOwnCall();
   const auto code = [&] { return Code(control_.Admit({.authorization = own.authorization, .date_time = own.date_time, .address = "10.1.2.3"}).CheckKnown()); };
@@ -171,7 +197,7 @@ TEST_F(AccessControlTest, ASignatureOfTheClusterIsGoodForADay) {
   EXPECT_EQ(code(), Code(absl::OkStatus()));
   clock_.Advance(absl::Hours(2));
   EXPECT_EQ(code(), kUnauthorized);
-  EXPECT_TRUE(Signed("app").CheckPub("t").ok());
+  EXPECT_EQ(Code(Signed("app").CheckPub("t")), kUnauthorized);
 }
 
 TEST_F(AccessControlTest, TheUserOfTheClusterIsNobodyWithoutItsCertificate) {
@@ -215,11 +241,11 @@ TEST_F(AccessControlTest, ManyFailuresAreAnsweredLateAndNobodyElseIs) {
 
   for (int i = 0; i < 100; ++i) late += Signed("app", "another-secret").penalty() > absl::ZeroDuration();
 
-  EXPECT_EQ(late, 100 - AccessControl::kGuessesPerSecond);
+  EXPECT_EQ(late, 100 - AccessOptions().guesses_per_second);
   EXPECT_EQ(Signed("app").penalty(), absl::ZeroDuration());
   EXPECT_TRUE(Signed("app").CheckPub("t").ok());
   clock_.Advance(absl::Seconds(1));
-  for (int i = 0; i < AccessControl::kGuessesPerSecond; ++i) EXPECT_EQ(Signed("app", "another-secret").penalty(), absl::ZeroDuration());
+  for (int i = 0; i < AccessOptions().guesses_per_second; ++i) EXPECT_EQ(Signed("app", "another-secret").penalty(), absl::ZeroDuration());
   EXPECT_GT(Signed("app", "another-secret").penalty(), absl::ZeroDuration());
 }
 

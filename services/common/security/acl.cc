@@ -45,8 +45,15 @@ bool Matches(std::string_view pattern, std::string_view name) {
 }
 
 bool Rights::MayPub(std::string_view topic) const { return MatchesAny(pub, topic) && !IsDenied(deny.pub, topic) && !IsOfDeniedGroup(deny, topic); }
-bool Rights::MaySub(std::string_view topic) const { return MatchesAny(sub, topic) && !IsDenied(deny.sub, topic) && !IsOfDeniedGroup(deny, topic); }
+bool Rights::MaySub(std::string_view topic) const { return MatchesAny(sub, topic) && !DeniesSub(topic); }
+bool Rights::DeniesSub(std::string_view topic) const { return IsDenied(deny.sub, topic) || IsOfDeniedGroup(deny, topic); }
 bool Rights::MayUse(std::string_view group) const { return MatchesAny(groups, group) && !IsDenied(deny.groups, group); }
+
+bool Rights::MayManageTopic(std::string_view topic) const {
+  return admin || (MatchesAny(manage.topics, topic) && !IsDenied(deny.pub, topic) && !DeniesSub(topic));
+}
+
+bool Rights::MayManageGroup(std::string_view group) const { return admin || (MatchesAny(manage.groups, group) && !IsDenied(deny.groups, group)); }
 
 void Rights::Add(const Rights& more) {
   Append(more.pub, pub);
@@ -55,6 +62,9 @@ void Rights::Add(const Rights& more) {
   Append(more.deny.pub, deny.pub);
   Append(more.deny.sub, deny.sub);
   Append(more.deny.groups, deny.groups);
+  Append(more.manage.topics, manage.topics);
+  Append(more.manage.groups, manage.groups);
+  create = create || more.create;
   admin = admin || more.admin;
   service = service || more.service;
   view = view || more.view;
@@ -66,8 +76,9 @@ bool Rights::Covers(const Rights& less) const {
     return std::all_of(others.begin(), others.end(), [&](const std::string& other) { return MatchesAny(patterns, other); });
   };
   const bool denies_no_more = covers(less.deny.pub, deny.pub) && covers(less.deny.sub, deny.sub) && covers(less.deny.groups, deny.groups);
-  return denies_no_more && covers(pub, less.pub) && covers(sub, less.sub) && covers(groups, less.groups) && admin >= less.admin && service >= less.service &&
-         (view || admin) >= less.view;
+  const bool manages_no_less = admin || (covers(manage.topics, less.manage.topics) && covers(manage.groups, less.manage.groups));
+  return denies_no_more && manages_no_less && covers(pub, less.pub) && covers(sub, less.sub) && covers(groups, less.groups) && create >= less.create &&
+         admin >= less.admin && service >= less.service && (view || admin) >= less.view;
 }
 
 std::vector<std::string> WithDenials(std::vector<std::string> granted, const std::vector<std::string>& denied) {

@@ -32,11 +32,23 @@ struct Rights {
     bool empty() const { return pub.empty() && sub.empty() && groups.empty(); }
   };
   Denials deny = {};
+  bool create = false;  // the topics and groups that the rights above allow, by using their names
+  // What a team looks after without the right `admin`.
+  struct Managed {
+    std::vector<std::string> topics, groups;
+    bool empty() const { return topics.empty() && groups.empty(); }
+  };
+  Managed manage = {};
 
   // The name "*" asks for all names.
   bool MayPub(std::string_view topic) const;
   bool MaySub(std::string_view topic) const;
   bool MayUse(std::string_view group) const;
+  // Whether a denial names the topic, whatever is granted.
+  bool DeniesSub(std::string_view topic) const;
+  // Both are true with `admin`. Otherwise a denial of the name wins, also one of only `pub` or only `sub`.
+  bool MayManageTopic(std::string_view topic) const;
+  bool MayManageGroup(std::string_view group) const;
   void Add(const Rights& more);
   // Allows everything that `less` does. Compares patterns, so it may say no where only their wording has changed for good.
   bool Covers(const Rights& less) const;

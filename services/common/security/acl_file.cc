@@ -23,13 +23,14 @@ constexpr char kNameRule[] = "names have only ASCII letters, digits, '%', '|', '
 const std::vector<std::string> kCheckNames = {"fulmar-check", "*%fulmar-check"};
 
 const std::vector<std::string> kSections = {"users", "roles", "anonymous", "issuers"};
-const std::vector<std::string> kRightsKeys = {"pub", "sub", "groups", "admin", "service", "view", "deny"};
+const std::vector<std::string> kRightsKeys = {"pub", "sub", "groups", "admin", "service", "view", "deny", "create", "manage"};
+const std::vector<std::string> kManageKeys = {"topics", "groups"};
 const std::vector<std::string> kDenyKeys = {"pub", "sub", "groups"};
-const std::vector<std::string> kUserKeys = {"secret", "roles", "from", "enabled", "pub", "sub", "groups", "admin", "service", "view", "quota", "deny"};
-const std::vector<std::string> kAnonymousKeys = {"roles", "from", "pub", "sub", "groups", "admin", "service", "view", "quota", "deny"};
+const std::vector<std::string> kUserKeys = {"secret", "roles", "from", "enabled", "pub", "sub", "groups", "admin", "service", "view", "quota", "deny", "create", "manage"};
+const std::vector<std::string> kAnonymousKeys = {"roles", "from", "pub", "sub", "groups", "admin", "service", "view", "quota", "deny", "create", "manage"};
 const std::vector<std::string> kIssuerKeys = {"url",        "audience",       "audience_claim", "name_claim",    "discovery_url", "keys_url", "authority",
                                               "token_file", "console_client", "console_secret", "console_scope", "from",          "rules"};
-const std::vector<std::string> kRuleKeys = {"when", "roles", "pub", "sub", "groups", "admin", "view", "quota", "deny"};
+const std::vector<std::string> kRuleKeys = {"when", "roles", "pub", "sub", "groups", "admin", "view", "quota", "deny", "create", "manage"};
 const std::vector<std::string> kQuotaKeys = {"messages", "bytes"};
 
 // Reads the file and collects what is wrong with it. Messages give the line and quote nothing but the keys above: one typo
@@ -104,6 +105,8 @@ class Reader {
     else if (key == "sub") ReadGrants(what, key, value, rights.sub, rights.deny.sub);
     else if (key == "groups") ReadGrants(what, key, value, rights.groups, rights.deny.groups);
     else if (key == "deny") ReadDenials(value, rights.deny);
+    else if (key == "manage") ReadManaged(value, rights.manage);
+    else if (key == "create") rights.create = Bool(what, key, value);
     else if (key == "view") rights.view = Bool(what, key, value);
     else if (key == "admin") rights.admin = Bool(what, key, value);
     else rights.service = Bool(what, key, value);
@@ -128,14 +131,24 @@ class Reader {
     }
   }
 
+  void ReadPatterns(const std::string& what, const std::string& key, const YAML::Node& value, std::vector<std::string>& patterns) {
+    const std::vector<std::string> entries = Texts(what, key, value);
+    for (size_t i = 0; i < entries.size(); ++i) {
+      if (!CanMatch(entries[i])) Problem(EntryOf(value, i), absl::StrCat(what, ": entry ", i + 1, " of ", key, " can never match; ", kNameRule));
+      patterns.push_back(entries[i]);
+    }
+  }
+
   // A denial that never matches would leave open what it was to close.
   void ReadDenials(const YAML::Node& map, Rights::Denials& deny) {
     EachKey(map, "deny", kDenyKeys, [&](const std::string& key, const YAML::Node& value) {
-      const std::vector<std::string> entries = Texts("deny", key, value);
-      for (size_t i = 0; i < entries.size(); ++i) {
-        if (!CanMatch(entries[i])) Problem(EntryOf(value, i), absl::StrCat("deny: entry ", i + 1, " of ", key, " can never match; ", kNameRule));
-        (key == "pub" ? deny.pub : key == "sub" ? deny.sub : deny.groups).push_back(entries[i]);
-      }
+      ReadPatterns("deny", key, value, key == "pub" ? deny.pub : key == "sub" ? deny.sub : deny.groups);
+    });
+  }
+
+  void ReadManaged(const YAML::Node& map, Rights::Managed& manage) {
+    EachKey(map, "manage", kManageKeys, [&](const std::string& key, const YAML::Node& value) {
+      ReadPatterns("manage", key, value, key == "topics" ? manage.topics : manage.groups);
     });
   }
 
@@ -163,7 +176,7 @@ class Reader {
       Problem(value, absl::StrCat(what, " needs a secret of at least ", kMinSecretBytes, " characters"));
     AddRoles(what, value, user->roles, user->rights);
     if (user->rights.service && !user->rights.deny.empty()) Problem(value, absl::StrCat(what, " has the right service, which no denial can limit"));
-    if (user->rights.service) user->rights.Add({.pub = {"*"}, .sub = {"*"}, .groups = {"*"}, .admin = true});
+    if (user->rights.service) user->rights.Add({.pub = {"*"}, .sub = {"*"}, .groups = {"*"}, .admin = true, .create = true});
     if (service_ == nullptr && user->rights.service && user->enabled && !anonymous) service_ = user;
     users_[access_key] = std::move(user);
   }
@@ -175,7 +188,7 @@ class Reader {
       else rights.Add(found->second);
     }
     if (rights.admin && !rights.deny.empty()) Warning(value, absl::StrCat(what, " has denials, but they do not limit what the right admin can read and change"));
-    if (rights.admin) rights.Add({.pub = kCheckNames, .sub = kCheckNames, .groups = kCheckNames});
+    if (rights.admin) rights.Add({.pub = kCheckNames, .sub = kCheckNames, .groups = kCheckNames, .create = true});
   }
 
   void ReadIssuer(const std::string& name, const YAML::Node& value) {

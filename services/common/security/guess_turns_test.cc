@@ -14,7 +14,7 @@
 namespace fulmar::security {
 namespace {
 
-constexpr int kEachSecond = AccessControl::kGuessesPerSecond;
+constexpr int kEachSecond = AccessOptions().guesses_per_second;
 constexpr char kRight[] = "a-good-secret", kWrong[] = "another-secret", kSignedText[] = "20260101T000030Z";
 constexpr char kHome[] = "10.1.2.3", kElsewhere[] = "10.9.9.9";
 
@@ -46,7 +46,7 @@ class GuessTurnsTest : public testing::Test {
   sim::SimScheduler scheduler_{clock_};
   sim::SimExecutor loop_{scheduler_, "loop"};
   common::Metrics metrics_;
-  AccessControl access_{clock_, metrics_};
+  AccessControl access_{clock_, metrics_, {.allows_plaintext = true}};
   GuessTurns turns_{loop_, clock_, &access_};
   std::vector<std::string> told_;
   std::string gone_;

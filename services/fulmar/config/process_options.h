@@ -64,8 +64,8 @@ struct AreDelayLevels : common::option_checks::Any {
          "$XDG_DATA_HOME/fulmar or ~/.local/share/fulmar.")                                                                       \
   OPTION(std::string, tls_mode, "auto", OneOf("auto", "both", "only", "mutual", "off"), kRestart,                                 \
          "both: the port accepts plaintext and TLS. only: it refuses plaintext. mutual: like only, and every client must show a " \
-         "certificate issued by server.tls.authority. off: only plaintext. auto: both if there is a certificate or the server "   \
-         "is standalone (which makes its own), otherwise off.")                                                                   \
+         "certificate issued by server.tls.authority. off: only plaintext. auto: the same as both. Unless the mode is off, a "    \
+         "server without a certificate makes its own.")                                                                           \
   OPTION(std::string, tls_certificate, "", Any(), kRestart,                                                                       \
          "PEM file with the certificate chain. The server reads it again when it changes.")                                       \
   OPTION(std::string, tls_key, "", Any(), kRestart,                                                                               \
@@ -99,7 +99,13 @@ FULMAR_OPTIONS(ServerOptions, "server", "tls", SERVER_OPTIONS);
 #define SECURITY_OPTIONS(OPTION)                                                                             \
   OPTION(std::string, acl, "", Any(), kRestart,                                                              \
          "YAML file with users and their rights (docs/security.md). The server reads it again when it "      \
-         "changes. Empty: everybody who can reach the port may do everything.")                              \
+         "changes. Empty: there are no users, so the server listens only on loopback, or with security.open.") \
+  OPTION(bool, open, false, Any(), kRestart,                                                                 \
+         "Whether a server without users may listen beyond loopback. Everybody who reaches it can then "     \
+         "read, send and delete everything.")                                                                \
+  OPTION(bool, allow_plaintext, false, Any(), kRestart,                                                      \
+         "Whether users on other machines, including the other servers, may call without TLS, on any port. " \
+         "Whoever sees such a call can repeat its signature. Tokens on the gRPC port always need TLS.")      \
   OPTION(int32_t, guesses_per_second, 20, Between(1, 1000000), kRestart,                                     \
          "Wrong signatures with one access key from one address that are answered in a second. Others wait " \
          "for their turn. Whoever has signed correctly from there never waits.")

@@ -140,13 +140,12 @@ absl::Status Process::Serve() {
               {"tls", tls_text_},
               {"data", options_.server.data},
               {"version", RevisionText()}});
-  if (options_.security.acl.empty() && !common::IsLoopback(options_.server.listen)) {
-    FULMAR_LOG(
-        kWarn, "open_to_everybody",
-        {{"address", listening_},
-         {"remedy",
-          "everybody who can reach this port may read, write and delete everything: set security.acl, or keep others "
-          "away from it"}});
+  if (access_.is_open() && !access_.is_on()) {
+    FULMAR_LOG(kWarn, "open_to_everybody",
+               {{"address", listening_},
+                {"remedy",
+                 "with security.open, everybody who can reach this server may read, write and delete everything; "
+                 "`fulmar secure` closes it"}});
   }
   return absl::OkStatus();
 }
@@ -281,7 +280,7 @@ absl::Status Process::SetUpTls(common::GrpcServerOptions& server) {
         "server.tls.certificate and server.tls.key belong together, and server.tls.authority needs them: set both or "
         "none");
   }
-  const std::string mode = in.tls_mode != "auto" ? in.tls_mode : given || role_ == Role::kStandalone ? "both" : "off";
+  const std::string mode = in.tls_mode == "auto" ? "both" : in.tls_mode;
   tls_text_ = mode;
   if (mode == "off" && !in.tls_authority.empty())
     return absl::InvalidArgumentError(
@@ -293,12 +292,15 @@ absl::Status Process::SetUpTls(common::GrpcServerOptions& server) {
   absl::StatusOr<common::TlsIdentity> identity;
   if (given) {
     identity = common::LoadTlsIdentity(in.tls_certificate, in.tls_key, in.tls_authority);
+  } else if (role_ != Role::kStandalone) {
+    // It is not stored, because a registry has no data folder, and the other two may share one.
+    identity = common::MakeIdentity(common::LocalNames());
   } else {
     const std::string dir = DataDirs(in.data).tls;
     FULMAR_RETURN_IF_ERROR(machine_.files.MakeDirs(dir));
     identity = common::SelfSignedIdentity(dir, common::LocalNames());
-    tls_text_ += ", self-signed";
   }
+  if (!given) tls_text_ += ", self-signed";
   if (!identity.ok()) return identity.status();
   server.identity = identity_ = *std::move(identity);
   if (!given) ShowExpiry();  // of a given one WatchFiles() tells

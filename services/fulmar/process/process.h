@@ -24,6 +24,7 @@
 #include "services/common/threads/pool_executor.h"
 #include "services/common/threads/thread_executor.h"
 #include "services/fulmar/config/config.h"
+#include "services/fulmar/config/exposure.h"
 #include "services/fulmar/config/replicas.h"
 #include "services/fulmar/nodes/nodes.h"
 #include "services/fulmar/process/backup_notes.h"
@@ -69,6 +70,7 @@ class Process {
   const v2edge::Refusals& refusals() const { return refusals_; }
   const std::string& advertised() const { return advertised_; }
   security::AccessControl& access() { return access_; }
+  const security::AccessControl& access() const { return access_; }
   // Empty: not known. Any thread.
   std::string zone() const {
     absl::MutexLock lock(&mutex_);
@@ -196,7 +198,7 @@ class Process {
   v2edge::RpcMetrics rpc_metrics_{machine_.metrics, &refusals_};
   common::Metrics unshown_metrics_;
   v2edge::RpcMetrics unshown_rpc_metrics_{unshown_metrics_, &refusals_};
-  security::AccessControl access_{machine_.clock, machine_.metrics, options_.security.guesses_per_second};
+  security::AccessControl access_{machine_.clock, machine_.metrics, AccessOptionsOf(options_)};
   security::FileWatch files_{machine_.files, control_, machine_.metrics};  // goes after the thread that it is used on
   common::ThreadExecutor control_;
   std::vector<common::Metrics::Callback> process_metrics_;

@@ -60,6 +60,7 @@ admin::v1::ServiceStatus ServiceRow(const char* role, const Process& process, co
   row.set_role(role);
   row.set_endpoint(process.advertised());
   row.set_zone(process.zone());
+  row.set_open(process.access().is_open());
   row.set_serving(health.ok());
   if (!health.ok()) {
     row.set_problem(std::string(health.message()));

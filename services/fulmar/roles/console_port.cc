@@ -24,8 +24,9 @@ absl::Status ConsolePort::Open(Process& process, Role role) {
                {{"why", listener.status()}, {"remedy", "name a free address in console.listen"}});
     return absl::OkStatus();
   }
+  const bool allows_plaintext = options.allow_plaintext || process.options().security.allow_plaintext;
   console_ = std::make_unique<console::Console>(
-      console::Console::Options{std::move(guards), options.read_only, options.allow_plaintext, Version()},
+      console::Console::Options{std::move(guards), options.read_only, allows_plaintext, Version()},
       console::Console::Env{**listener, process.server().dispatcher(), process.access(), process.machine().clock,
                             process.machine().random});
 
@@ -33,10 +34,6 @@ absl::Status ConsolePort::Open(Process& process, Role role) {
   bound.port = (*listener)->port();
   address_ = common::FormatHostPort(bound);
   FULMAR_LOG(kInfo, "console_listening", {{"address", address_}, {"read_only", options.read_only}});
-  if (!process.access().is_on() && !common::IsLoopback(address)) {
-    FULMAR_LOG(kWarn, "console_open_to_everybody",
-               {{"address", address}, {"remedy", "set security.acl, or keep others away from this port"}});
-  }
   return absl::OkStatus();
 }
 

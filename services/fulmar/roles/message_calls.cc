@@ -21,8 +21,9 @@ absl::Status MessageCalls::Open(Process& process) {
   const absl::StatusOr<common::Listener*> listener =
       process.server().ListenForHttp1(options.listen, server.max_connections);
   if (!listener.ok()) return Annotate(listener.status(), "http.listen");
+  const bool allows_plaintext = options.allow_plaintext || process.options().security.allow_plaintext;
   port_ = std::make_unique<messages::HttpPort>(
-      messages::HttpPort::Options{std::move(guards), options.allow_plaintext, ClientMemoryBytes(server), Version()},
+      messages::HttpPort::Options{std::move(guards), allows_plaintext, ClientMemoryBytes(server), Version()},
       messages::HttpPort::Env{**listener, process.server(), process.access(), process.machine().clock,
                               process.refusals()});
   address_ = common::FormatHostPort((*listener)->address());

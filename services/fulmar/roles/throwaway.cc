@@ -27,6 +27,9 @@ constexpr const char* kThrowawayDefaults[] = {
     "--server.classic_listen=none",
     "--server.metrics=",
     "--server.shutdown_grace=0",
+    // A test that runs it in a container makes it listen beyond loopback.
+    "--security.open=true",
+    "--security.allow_plaintext=true",
     "--logging.level=error",
     "--logging.format=text",
     "--broker.disk.warn_bytes=0",
