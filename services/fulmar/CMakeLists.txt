@@ -3,12 +3,14 @@ find_package(CLI11 REQUIRED)
 # Of every program that reads the configuration.
 fulmar_library(fulmar_config COLD SRCS config/config.cc config/exec_beside.cc config/replicas.cc DEPS fulmar_common)
 
+add_subdirectory(secure)
+
 # main() and every command that is not a server.
 fulmar_library(fulmar_commands COLD EXCEPTIONS
   SRCS commands/backup_choice.cc commands/backup_command.cc commands/backup_place.cc commands/backup_reports.cc commands/check_bucket_command.cc commands/health_command.cc commands/index_command.cc
        commands/leader_question.cc commands/recover_command.cc commands/restore_command.cc commands/restore_space.cc commands/restore_topic_command.cc commands/self_test_command.cc
-       commands/backup_kinship.cc commands/folder_owner.cc commands/present_members.cc process/place_marks.cc commands/topic_in_backup.cc config/peers.cc main.cc
-  DEPS fulmar_backup fulmar_broker fulmar_classic fulmar_config fulmar_grpc_server fulmar_members fulmar_mirror fulmar_mirror_check fulmar_offset fulmar_stubs fulmar_tier fulmar_version CLI11::CLI11)
+       commands/backup_kinship.cc commands/folder_owner.cc commands/present_members.cc process/place_marks.cc commands/topic_in_backup.cc config/exposure.cc config/peers.cc main.cc
+  DEPS fulmar_backup fulmar_broker fulmar_classic fulmar_config fulmar_grpc_server fulmar_members fulmar_mirror fulmar_mirror_check fulmar_offset fulmar_secure fulmar_stubs fulmar_tier fulmar_version CLI11::CLI11)
 
 # The wiring of the servers; no rule of the system is decided here.
 fulmar_executable(fulmar

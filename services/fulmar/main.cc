@@ -28,6 +28,7 @@
 #include "services/fulmar/commands/restore_topic_command.h"
 #include "services/fulmar/commands/self_test_command.h"
 #include "services/fulmar/config/config.h"
+#include "services/fulmar/config/exposure.h"
 #include "services/fulmar/config/peers.h"
 #include "services/fulmar/config/rocketmq_settings.h"
 #include "services/fulmar/config/exec_beside.h"
@@ -38,6 +39,7 @@
 #include "services/fulmar/process/rpc_rights.h"
 #include "services/fulmar/process/temporary_folder.h"
 #include "services/fulmar/roles/throwaway.h"
+#include "services/fulmar/secure/secure_command.h"
 #include "services/mirror/check/check_command.h"
 #include "services/mirror/commands.h"
 
@@ -121,6 +123,7 @@ void ForbidCoreFiles() {
 }
 
 int RunServer(const ProcessOptions& options, absl::FunctionRef<absl::Status()> run) {
+  if (const absl::Status safe = CheckExposure(options); !safe.ok()) return Fail(safe, kUsage);
   common::StartLogging({.json = options.logging.format == "json", .level = *common::ParseLogLevel(options.logging.level)});
   TakeLibraryLogs();
   if (!options.server.core_files) ForbidCoreFiles();
@@ -151,6 +154,17 @@ int RunThrowawayOf(const std::string& definitions, const std::vector<std::string
   if (!folder.ok()) return Fail(folder.status(), kFailed);
   (*config)->options().server.data = (*folder)->path();
   return RunServer((*config)->options(), [&] { return RunThrowaway(**config, definitions); });
+}
+
+int CheckConfig(Config& config) {
+  if (const absl::Status loaded = config.Load(); !loaded.ok()) return Fail(loaded, kUsage);
+  ProcessOptions& options = config.options();
+  if (const absl::Status safe = CheckExposure(options); !safe.ok()) return Fail(safe, kUsage);
+  // A password with a special character can end up in any part of the address, so nothing of it is shown.
+  std::string& database = options.archive.database;
+  if (database.contains('@') || database.contains("password")) database = "(hidden)";
+  std::cout << config.set().EffectiveYaml();
+  return 0;
 }
 
 void AddThrowawayCommand(CLI::App& app, int& exit_code) {
@@ -382,6 +396,7 @@ int Main(int argc, char** argv) {
   }
 
   AddThrowawayCommand(app, exit_code);
+  secure::AddSecureCommand(app, [&](const absl::Status& error) { exit_code = Fail(error, absl::IsInvalidArgument(error) ? kUsage : kFailed); });
 
   CLI::App* config_command = app.add_subcommand("config", "Describe or check the configuration");
   auto config_arguments = std::make_shared<RoleArguments>();
@@ -399,10 +414,8 @@ int Main(int argc, char** argv) {
       std::cout << RightsMarkdown();
     } else if (describe) {
       std::cout << (yaml ? config->set().DescribeYaml() : config->set().DescribeMarkdown());
-    } else if (const absl::Status loaded = config->Load(); !loaded.ok()) {
-      exit_code = Fail(loaded, kUsage);
     } else {
-      std::cout << config->set().EffectiveYaml();
+      exit_code = CheckConfig(*config);
     }
   });
 

@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "services/common/base/status.h"
 #include "services/common/options/yaml_text.h"
 #include "tools/fulmarctl/yaml_file.h"
@@ -15,6 +16,7 @@ namespace {
 
 absl::Status ApplyNode(const YAML::Node& profile, const std::string& path, CLI::App& app) {
   FULMAR_RETURN_IF_ERROR(common::CheckYamlMap(path, profile, "{endpoint: HOST:PORT}"));
+  const std::string folder = (std::filesystem::path(".") / path).parent_path();
   for (const auto& entry : profile) {
     if (!entry.second.IsScalar())
       return common::YamlError(path, entry.first, "this key needs one value, after a colon and a blank");
@@ -24,7 +26,7 @@ absl::Status ApplyNode(const YAML::Node& profile, const std::string& path, CLI::
       return common::YamlError(path, entry.first, absl::StrCat("fulmarctl has no global option --", key));
     if (option->count() > 0) continue;
     try {
-      option->add_result(entry.second.as<std::string>());
+      option->add_result(absl::StrReplaceAll(entry.second.Scalar(), {{"$CONFIG_DIR", folder}}));
       option->run_callback();
     } catch (const CLI::Error& error) {
       return common::YamlError(path, entry.first, absl::StrCat(key, ": ", error.what()));

@@ -16,6 +16,7 @@ std::string ProfilesPath();
 //
 //   production: {endpoint: "registry-1:8081,registry-2:8081", tls: true, ca: /etc/fulmar/ca.crt, access-key: operator}
 //
+// In a value, $CONFIG_DIR stands for the folder of the file.
 // Errors: NotFound (no such profile), InvalidArgument (an option that does not exist, or a wrong value).
 absl::Status ApplyProfile(const std::string& path, const std::string& name, CLI::App& app);
 

@@ -23,6 +23,8 @@ fulmar_library(fulmar_security EXCEPTIONS
 # Apart from the rest, because few programs call issuers.
 fulmar_library(fulmar_https_get SRCS https_get.cc DEPS fulmar_common fulmar_version fulmar::curl)
 
+fulmar_library(fulmar_x509 COLD SRCS x509.cc DEPS fulmar_common fulmar::openssl)
+
 fulmar_test(security_test
   SRCS
     access_control_test.cc

@@ -3,12 +3,15 @@
 #include <curl/curl.h>
 
 #include <array>
+#include <cstdlib>
 #include <fstream>
 #include <memory>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
 #include "services/common/net/curl_setup.h"
+#include "services/common/security/kubernetes_api.h"
 
 namespace fulmar::security {
 namespace {
@@ -27,8 +30,13 @@ int ShouldStop(void* stop, curl_off_t /*unused*/, curl_off_t /*unused*/, curl_of
   return static_cast<const std::atomic<bool>*>(stop)->load() ? 1 : 0;
 }
 
-// Without a form, it is a GET.
-absl::StatusOr<HttpsAnswer> CallHttps(const HttpsRequest& request, const std::string* form,
+struct Content {
+  const char* method;
+  const char* type = "";
+  std::string body = {};
+};
+
+absl::StatusOr<HttpsAnswer> CallHttps(const HttpsRequest& request, const Content& content,
                                       const std::atomic<bool>& stop) {
   const auto failure = [&request](const auto&... why) {
     return absl::UnavailableError(absl::StrCat(request.url, ": ", why...));
@@ -50,7 +58,13 @@ absl::StatusOr<HttpsAnswer> CallHttps(const HttpsRequest& request, const std::st
     curl_easy_setopt(curl, CURLOPT_CAPATH, nullptr);
   }
   if (!request.may_use_proxy) curl_easy_setopt(curl, CURLOPT_PROXY, "");
-  if (form != nullptr) curl_easy_setopt(curl, CURLOPT_POSTFIELDS, form->c_str());
+  curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, content.method);
+  const std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)> headers(
+      curl_slist_append(nullptr, absl::StrCat("Content-Type: ", content.type).c_str()), curl_slist_free_all);
+  if (!content.body.empty()) {
+    curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
+    curl_easy_setopt(curl, CURLOPT_POSTFIELDS, content.body.c_str());
+  }
   HttpsAnswer answer;
   curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail.data());
   common::SetUpCurl(curl);
@@ -73,14 +87,32 @@ absl::StatusOr<HttpsAnswer> CallHttps(const HttpsRequest& request, const std::st
 }  // namespace
 
 absl::StatusOr<std::string> HttpsGet(const HttpsRequest& request, const std::atomic<bool>& stop) {
-  FULMAR_ASSIGN_OR_RETURN(HttpsAnswer answer, CallHttps(request, nullptr, stop));
+  FULMAR_ASSIGN_OR_RETURN(HttpsAnswer answer, CallHttps(request, {.method = "GET"}, stop));
   if (answer.status == 200) return std::move(answer.body);
   return absl::UnavailableError(absl::StrCat(request.url, ": the answer has status ", answer.status));
 }
 
 absl::StatusOr<HttpsAnswer> HttpsPost(const HttpsRequest& request, const std::string& form,
                                       const std::atomic<bool>& stop) {
-  return CallHttps(request, &form, stop);
+  return CallHttps(request, {.method = "POST", .type = "application/x-www-form-urlencoded", .body = form}, stop);
+}
+
+absl::StatusOr<HttpsAnswer> HttpsWithJson(const HttpsRequest& request, const char* method, const std::string& json,
+                                          const std::atomic<bool>& stop) {
+  return CallHttps(request, {.method = method, .type = "application/json", .body = json}, stop);
+}
+
+absl::StatusOr<HttpsRequest> KubernetesRequest(const std::string& account, const std::string& path) {
+  const char* const host = std::getenv("KUBERNETES_SERVICE_HOST");
+  const char* const port = std::getenv("KUBERNETES_SERVICE_PORT");
+  if (host == nullptr || port == nullptr)
+    return absl::UnavailableError(
+        "KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set, as they are in pods");
+  const std::string api = absl::StrContains(host, ':') ? absl::StrCat("[", host, "]") : host;
+  return HttpsRequest{.url = absl::StrCat("https://", api, ":", port, path),
+                      .authority = account + "/ca.crt",
+                      .token_file = account + "/token",
+                      .may_use_proxy = false};
 }
 
 }  // namespace fulmar::security

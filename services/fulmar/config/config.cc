@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <system_error>
 
+#include "absl/strings/str_replace.h"
 #include "services/common/base/status.h"
 #include "services/common/files/files.h"
 #include "services/common/files/posix_files.h"
@@ -44,6 +45,9 @@ absl::Status Config::Load() {
   if (environment_ == Environment::kRead) sources.environment = common::SystemEnvironment();
   sources.flags = flags_;
   FULMAR_RETURN_IF_ERROR(set_.Load(sources));
+  for (std::string* const path : {&options_.server.tls_certificate, &options_.server.tls_key,
+                                  &options_.server.tls_authority, &options_.security.acl})
+    absl::StrReplaceAll({{"$CONFIG_DIR", (std::filesystem::path(".") / file_).parent_path().string()}}, path);
   if (environment_ == Environment::kRead && options_.server.data == "auto") options_.server.data = DefaultDataFolder();
   return absl::OkStatus();
 }
