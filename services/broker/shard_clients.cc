@@ -140,11 +140,12 @@ void ShardImpl::Subscribe(ClientRef client, std::string group, std::vector<std::
   WhenServed(std::move(reader), [this, client = std::move(client), group = std::move(group), topics = std::move(topics),
                                  done = std::move(done)](const absl::Status& ready, const Reader&) mutable {
     if (!ready.ok()) return std::move(done)(ready);
-    definitions_.WithGroup(group, [this, client = std::move(client), group, topics = std::move(topics),
-                                   done = std::move(done)](const absl::StatusOr<Group*>& found) mutable {
+    auto subscribe = [this, client, group, topics = std::move(topics),
+                      done = std::move(done)](const absl::StatusOr<Group*>& found) mutable {
       if (!found.ok()) return std::move(done)(found.status());
       SubscribeNext(std::move(client), std::move(group), std::move(topics), std::move(done));
-    });
+    };
+    definitions_.WithGroup(group, client.may_create, std::move(subscribe));
   });
 }
 
@@ -154,8 +155,8 @@ void ShardImpl::SubscribeNext(ClientRef client, std::string group, std::vector<s
   if (topics.empty()) return progress_.WhenKept(std::move(done));
   const std::string topic = std::move(topics.back());
   topics.pop_back();
-  definitions_.WithTopic(topic, [this, client = std::move(client), group = std::move(group), topics = std::move(topics),
-                                 done = std::move(done)](absl::StatusOr<Topic*> found) mutable {
+  auto enter = [this, client, group = std::move(group), topics = std::move(topics),
+                done = std::move(done)](absl::StatusOr<Topic*> found) mutable {
     Group* const its_group = context_.state.FindGroup(group);
     if (found.ok() && its_group != nullptr && !its_group->deleting &&
         CheckReader((*found)->definition.name, group).ok()) {
@@ -167,7 +168,8 @@ void ShardImpl::SubscribeNext(ClientRef client, std::string group, std::vector<s
                    done = std::move(done)]() mutable {
       SubscribeNext(std::move(client), std::move(group), std::move(topics), std::move(done));
     });
-  });
+  };
+  definitions_.WithTopic(topic, client.may_create, std::move(enter));
 }
 
 void ShardImpl::ClientWillAsk(const ClientRef& client, std::string group, std::string topic, Filter filter) {

@@ -21,17 +21,20 @@ void ShardImpl::Join(GroupMember member) {
     clients_.Beat(member.client, context_.NowMs());
     const bool may_save_nothing = (member.is_broadcast || member.topics.empty()) && member.group != kToolsGroup;
     const std::string group = member.group, client_id = member.client.client_id;
+    const index::MayCreate may_create = member.client.may_create;
     if (ServesGroups()) filters_.Announced(member);
     if (auto* const instance = consumers_.instances().Find(group, BroadcastInstances::IdOf(client_id)))
       instance->has_left = false;
     members_.Join(std::move(member));
     member_queues_.AwaitMembers(group);
     if (phase_ != Phase::kServing) return;
-    definitions_.WithGroup(group, [this, group, client_id, may_save_nothing](const absl::StatusOr<Group*>& found) {
-      if (!found.ok() || phase_ != Phase::kServing) return;
-      if (may_save_nothing) NoteFirstMember(group);
-      if (const GroupMember* const joined = members_.Find(group, client_id)) member_queues_.SetStartsOf(*joined);
-    });
+    definitions_.WithGroup(group, may_create,
+                           [this, group, client_id, may_save_nothing](const absl::StatusOr<Group*>& found) {
+                             if (!found.ok() || phase_ != Phase::kServing) return;
+                             if (may_save_nothing) NoteFirstMember(group);
+                             if (const GroupMember* const joined = members_.Find(group, client_id))
+                               member_queues_.SetStartsOf(*joined);
+                           });
   });
 }
 
@@ -74,20 +77,23 @@ void ShardImpl::DescribeMembers(std::string group, Done<std::vector<GroupMember>
 }
 
 // The group first: its retry topic is made only for one that exists.
-void ShardImpl::WhenGroupKnown(const std::string& group, const std::string& topic, AutoCreate::UseGroup task) {
-  WhenServed(Reader{.group = group, .topic = topic, .by_offset = true},
-             [this, group, topic, task = std::move(task)](const absl::Status& ready, const Reader&) mutable {
-               if (!ready.ok()) return std::move(task)(ready);
-               if (const absl::Status own = CheckReader(topic, group); !own.ok()) return std::move(task)(own);
-               definitions_.WithGroup(
-                   group, [this, group, topic, task = std::move(task)](const absl::StatusOr<Group*>& found) mutable {
-                     if (!found.ok()) return std::move(task)(found.status());
-                     WhenKnown(topic, group, [this, group, task = std::move(task)](const absl::Status& known) mutable {
-                       if (!known.ok() || !ServesGroups()) return std::move(task)(known.ok() ? WhyNot() : known);
-                       definitions_.WithGroup(group, std::move(task));  // it may have been deleted meanwhile
-                     });
-                   });
-             });
+void ShardImpl::WhenGroupKnown(const std::string& group, const std::string& topic, index::MayCreate may_create,
+                               AutoCreate::UseGroup task) {
+  WhenServed(
+      Reader{.group = group, .topic = topic, .by_offset = true},
+      [this, group, topic, may_create, task = std::move(task)](const absl::Status& ready, const Reader&) mutable {
+        if (!ready.ok()) return std::move(task)(ready);
+        if (const absl::Status own = CheckReader(topic, group); !own.ok()) return std::move(task)(own);
+        definitions_.WithGroup(
+            group, may_create,
+            [this, group, topic, task = std::move(task)](const absl::StatusOr<Group*>& found) mutable {
+              if (!found.ok()) return std::move(task)(found.status());
+              WhenKnown(topic, group, [this, group, task = std::move(task)](const absl::Status& known) mutable {
+                if (!known.ok() || !ServesGroups()) return std::move(task)(known.ok() ? WhyNot() : known);
+                definitions_.WithGroup(group, std::move(task));  // it may have been deleted meanwhile
+              });
+            });
+      });
 }
 
 void ShardImpl::TakeQueue(TakeQueueCommand command, Done<int64_t> done) {
@@ -98,7 +104,7 @@ void ShardImpl::TakeQueue(TakeQueueCommand command, Done<int64_t> done) {
                        std::move(done)(member_queues_.Peek(command.group, command.queue, command.client));
                      });
   }
-  WhenGroupKnown(command.group, command.queue.topic,
+  WhenGroupKnown(command.group, command.queue.topic, command.client.may_create,
                  [this, command, done = std::move(done)](const absl::StatusOr<Group*>& group) mutable {
                    if (!group.ok()) return std::move(done)(group.status());
                    const uint64_t client = clients_.Touch(command.client, context_.NowMs());
@@ -112,6 +118,7 @@ void ShardImpl::TakeQueue(TakeQueueCommand command, Done<int64_t> done) {
 
 void ShardImpl::SaveOffset(ClientRef client, std::string group, QueueName queue, int64_t offset, DoneStatus done) {
   const std::string topic = queue.topic;
+  const index::MayCreate may_create = client.may_create;
   auto save = [this, client = std::move(client), queue = std::move(queue), offset,
                done = std::move(done)](const absl::StatusOr<Group*>& found) mutable {
     // Go's clients say -1 of a queue that they have never read.
@@ -122,11 +129,12 @@ void ShardImpl::SaveOffset(ClientRef client, std::string group, QueueName queue,
       return progress_.WhenKept(std::move(done));
     std::move(done)(changed.status());
   };
-  WhenGroupKnown(group, topic, std::move(save));
+  WhenGroupKnown(group, topic, may_create, std::move(save));
 }
 
 void ShardImpl::EndConsumedElsewhere(ConsumedElsewhere command, Done<GroupPlace> done) {
   const std::string group = command.group, topic = command.queue.topic;
+  const index::MayCreate may_create = command.client.may_create;
   auto end = [this, command = std::move(command), done = std::move(done)](const absl::StatusOr<Group*>& found) mutable {
     if (!found.ok()) return std::move(done)(found.status());
     const absl::StatusOr<GroupPlace> place = member_queues_.EndConsumedElsewhere(**found, command);
@@ -136,7 +144,7 @@ void ShardImpl::EndConsumedElsewhere(ConsumedElsewhere command, Done<GroupPlace>
       std::move(done)(kept.ok() ? place : kept);
     });
   };
-  WhenGroupKnown(group, topic, std::move(end));
+  WhenGroupKnown(group, topic, may_create, std::move(end));
 }
 
 void ShardImpl::LockQueues(ClientRef client, std::string group, std::vector<QueueName> queues,
@@ -144,21 +152,24 @@ void ShardImpl::LockQueues(ClientRef client, std::string group, std::vector<Queu
   When(Need::kServe, [this, client = std::move(client), group = std::move(group), queues = std::move(queues),
                       done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
-    definitions_.WithGroup(group, [this, client = std::move(client), queues = std::move(queues),
-                                   done = std::move(done)](absl::StatusOr<Group*> found) mutable {
-      if (!found.ok()) return std::move(done)(found.status());
-      std::vector<QueueName> locked;
-      for (QueueName& queue : queues) {
-        if (!CheckReader(queue.topic, (*found)->definition.name).ok() || !member_queues_.Lock(**found, queue, client))
-          continue;
-        moves_.OnLock(*context_.state.FindTopic(queue.topic));
-        locked.push_back(std::move(queue));
-      }
-      member_queues_.WhenKept([locked = std::move(locked), done = std::move(done)](const absl::Status& kept) mutable {
-        if (!kept.ok()) return std::move(done)(kept);
-        std::move(done)(std::move(locked));
-      });
-    });
+    definitions_.WithGroup(
+        group, client.may_create,
+        [this, client, queues = std::move(queues), done = std::move(done)](absl::StatusOr<Group*> found) mutable {
+          if (!found.ok()) return std::move(done)(found.status());
+          std::vector<QueueName> locked;
+          for (QueueName& queue : queues) {
+            if (!CheckReader(queue.topic, (*found)->definition.name).ok() ||
+                !member_queues_.Lock(**found, queue, client))
+              continue;
+            moves_.OnLock(*context_.state.FindTopic(queue.topic));
+            locked.push_back(std::move(queue));
+          }
+          member_queues_.WhenKept(
+              [locked = std::move(locked), done = std::move(done)](const absl::Status& kept) mutable {
+                if (!kept.ok()) return std::move(done)(kept);
+                std::move(done)(std::move(locked));
+              });
+        });
   });
 }
 

@@ -58,7 +58,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
       acknowledgements_(context_, consumers_, progress_, queue_changes_, dead_letters_, clients_),
       member_queues_(context_, consumers_, queue_changes_, delivery_, clients_, members_, locks_),
       pulls_(context_, consumers_, definitions_, progress_, queue_changes_, delivery_, clients_, moves_, hold_backs_, member_queues_, filters_),
-      failed_messages_(context_, definitions_, consumers_),
+      failed_messages_(context_, definitions_, consumers_, sender_),
       remedies_(context_, {consumers_, clients_, queue_changes_, progress_, member_queues_, pulls_, dead_letters_, failed_messages_}),
       dead_letter_retries_(context_, consumers_, definitions_, progress_, queue_changes_, sender_, held_ends_),
       dedup_(context_),
@@ -424,11 +424,18 @@ void ShardImpl::ForwardToDeadLetter(DeadLetterCommand command, DoneStatus done) 
 ReceiveId ShardImpl::Pull(PullCommand command, Done<PullOutcome> done) {
   const ReceiveId id = ++last_receive_;
   const std::string topic = command.topic, group = command.group;
-  WhenKnown(topic, group, [this, id, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
+  // A classic consumer whose group will not be created would read on, and save no progress.
+  const bool needs_group = command.refuse_outside && group != kToolsGroup && !definitions_.HasRight(command.client.may_create);
+  Gated pull = [this, id, command = std::move(command), done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     if (absl::Status own = CheckReader(command.topic, command.group); !own.ok() && !command.only_looks) return std::move(done)(std::move(own));
     pulls_.Pull(id, std::move(command), std::move(done));
-  });
+  };
+  if (needs_group) {
+    WhenGroupKnown(group, topic, index::MayCreate::kNo, [pull = std::move(pull)](const absl::StatusOr<Group*>& found) mutable { std::move(pull)(found.status()); });
+  } else {
+    WhenKnown(topic, group, std::move(pull));
+  }
   return id;
 }
 
@@ -478,20 +485,20 @@ void ShardImpl::ResetGroupOffset(std::string group, std::string topic, ResetOffs
 
 // ---- looking
 
-void ShardImpl::ResolveTopic(std::string topic, Done<index::TopicDefinition> done) {
-  When(Need::kLead, [this, topic = std::move(topic), done = std::move(done)](const absl::Status& ready) mutable {
+void ShardImpl::ResolveTopic(std::string topic, index::MayCreate may_create, Done<index::TopicDefinition> done) {
+  When(Need::kLead, [this, topic = std::move(topic), may_create, done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
-    definitions_.WithTopic(topic, [done = std::move(done)](absl::StatusOr<Topic*> found) mutable {
+    definitions_.WithTopic(topic, may_create, [done = std::move(done)](absl::StatusOr<Topic*> found) mutable {
       if (!found.ok()) return std::move(done)(found.status());
       std::move(done)((*found)->definition);
     });
   });
 }
 
-void ShardImpl::ResolveGroup(std::string group, Done<index::GroupDefinition> done) {
-  When(Need::kLead, [this, group = std::move(group), done = std::move(done)](const absl::Status& ready) mutable {
+void ShardImpl::ResolveGroup(std::string group, index::MayCreate may_create, Done<index::GroupDefinition> done) {
+  When(Need::kLead, [this, group = std::move(group), may_create, done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
-    definitions_.WithGroup(group, [done = std::move(done)](absl::StatusOr<Group*> found) mutable {
+    definitions_.WithGroup(group, may_create, [done = std::move(done)](absl::StatusOr<Group*> found) mutable {
       if (!found.ok()) return std::move(done)(found.status());
       std::move(done)((*found)->definition);
     });

@@ -93,8 +93,8 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void TouchClient(const ClientRef& client, const std::string& group) override;
   void ClientStream(const ClientRef& client, int delta) override;
   void ClientTerminated(const ClientRef& client, const std::string& group) override;
-  void ResolveTopic(std::string topic, Done<index::TopicDefinition> done) override;
-  void ResolveGroup(std::string group, Done<index::GroupDefinition> done) override;
+  void ResolveTopic(std::string topic, index::MayCreate may_create, Done<index::TopicDefinition> done) override;
+  void ResolveGroup(std::string group, index::MayCreate may_create, Done<index::GroupDefinition> done) override;
   void DescribeTopic(std::string topic, Done<TopicState> done) override;
   void DescribeGroup(std::string group, Done<GroupState> done) override;
   void ResetGroupOffset(std::string group, std::string topic, ResetOffset reset, DoneStatus done) override;
@@ -270,7 +270,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void EndWait(const std::deque<WaitingTask>::iterator& call, const absl::Status& result);
   // Whether any consumer may have been answered in this phase.
   bool ServesGroups() const { return phase_ == Phase::kServing || serves_adopted_; }
-  void WhenGroupKnown(const std::string& group, const std::string& topic, AutoCreate::UseGroup task);
+  void WhenGroupKnown(const std::string& group, const std::string& topic, index::MayCreate may_create, AutoCreate::UseGroup task);
   // Whether the group may read the topic: not the retries of another group.
   static absl::Status CheckReader(std::string_view topic, std::string_view group);
   void SweepMembers();

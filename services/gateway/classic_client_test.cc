@@ -230,7 +230,8 @@ class ClassicShardsTest : public ClassicClientTest, public registry::ShardDirect
   ~ClassicShardsTest() override {
     OnLoop([this] { session_->End(); });
   }
-  void FindTopic(const std::string&, absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&>) override {}
+  void FindTopic(const std::string&, index::MayCreate,
+                 absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&>) override {}
   std::vector<registry::ShardPlace> Shards(const std::vector<std::string>& names) override {
     return table_.Places(names);
   }

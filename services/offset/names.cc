@@ -116,6 +116,15 @@ PlanResult Names::AwaitFree(Ref::Kind kind, const std::string& name) const {
   return AwaitConfirmed(*ref);
 }
 
+absl::Status Names::CheckNoTopicIsKept(const std::string& name) const {
+  if (std::ranges::none_of(host_.state.deleted().WithName(Ref::kTopic, name),
+                           [this](const Ref& ref) { return IsKept(ref); }))
+    return absl::OkStatus();
+  return errors::TopicNotFound(absl::StrCat(
+      "topic '", name, "' does not exist, because it was deleted: bring it back with `fulmarctl topic undelete ", name,
+      "`, make a new one with `fulmarctl topic create`, or free the name with `fulmarctl topic purge`"));
+}
+
 // --- Deleting and purging.
 
 template <class Definition>

@@ -8,6 +8,7 @@
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/index/dedup_shard.h"
+#include "services/index/group_topics.h"
 
 namespace fulmar::registry {
 namespace {
@@ -42,18 +43,17 @@ void RouteService::CheckDoubts() {
   });
 }
 
-void RouteService::FindTopic(const std::string& name, TopicDone done) {
+void RouteService::FindTopic(const std::string& name, index::MayCreate may_create, TopicDone done) {
   if (std::optional<index::TopicDefinition> known = table_.FindTopic(name)) return std::move(done)(*std::move(known));
   if (absl::Status legal = index::CheckTopicName(name); !legal.ok()) return std::move(done)(std::move(legal));
   auto learn = [this, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
     if (topic.ok()) table_.Learn(*topic);
     std::move(done)(std::move(topic));
   };
-  definitions_.GetTopic(name, [this, name, learn = std::move(learn)](absl::StatusOr<index::TopicDefinition> topic) mutable {
+  definitions_.GetTopic(name, [this, name, may_create, learn = std::move(learn)](absl::StatusOr<index::TopicDefinition> topic) mutable {
     if (!absl::IsNotFound(topic.status())) return std::move(learn)(std::move(topic));
-    if (name.starts_with(index::kDeadLetterPrefix)) return MakeDeadLetterTopic(name, std::move(learn));
-    if (options_.auto_create_topics) return MakeTopic(name, std::move(learn));
-    std::move(learn)(NoSuchTopic(name));
+    if (!index::GroupOfTopic(name).empty()) return MakeTopicOfGroup(name, may_create, std::move(learn));
+    MakeTopic(name, may_create, std::move(learn));
   });
 }
 
@@ -78,23 +78,17 @@ RouteService::TopicDone RouteService::Made(TopicDone done) {
   };
 }
 
-void RouteService::MakeTopic(const std::string& name, TopicDone done) {
-  index::TopicDefinition wanted;
-  wanted.name = name;
-  wanted.type = index::TopicType::kMixed;
-  wanted.queues = options_.auto_create_queues;
-  definitions_.AutoCreateTopic(std::move(wanted), Made(std::move(done)));
+void RouteService::MakeTopic(const std::string& name, index::MayCreate may_create, TopicDone done) {
+  if (!options_.auto_create_topics) return std::move(done)(NoSuchTopic(name));
+  if (may_create == index::MayCreate::kNo) return std::move(done)(index::TopicNeedsCreating(name));
+  definitions_.AutoCreateTopic(index::DefaultTopic(name, options_.auto_create_queues), Made(std::move(done)));
 }
 
-void RouteService::MakeDeadLetterTopic(const std::string& name, TopicDone done) {
-  definitions_.GetGroup(name.substr(index::kDeadLetterPrefix.size()), [this, name, done = std::move(done)](const absl::StatusOr<index::GroupDefinition>& group) mutable {
-    index::TopicDefinition wanted;
-    wanted.name = name;
-    wanted.queues = 1;
-    if (group.ok()) return definitions_.EnsureTopic(std::move(wanted), Made(std::move(done)));
+void RouteService::MakeTopicOfGroup(const std::string& name, index::MayCreate may_create, TopicDone done) {
+  definitions_.GetGroup(std::string(index::GroupOfTopic(name)), [this, name, may_create, done = std::move(done)](const absl::StatusOr<index::GroupDefinition>& group) mutable {
+    if (group.ok()) return definitions_.EnsureTopic(index::DefaultTopic(name, options_.auto_create_queues), Made(std::move(done)));
     if (!absl::IsNotFound(group.status())) return std::move(done)(group.status());
-    if (!options_.auto_create_topics) return std::move(done)(NoSuchTopic(name));
-    definitions_.AutoCreateTopic(std::move(wanted), Made(std::move(done)));
+    MakeTopic(name, may_create, std::move(done));
   });
 }
 
@@ -149,7 +143,7 @@ absl::StatusOr<Route> RouteService::RouteOf(const index::TopicDefinition& topic,
 }
 
 void RouteService::QueryRoute(RouteQuery query, absl::AnyInvocable<void(absl::StatusOr<Route>) &&> done) {
-  FindTopic(query.topic, [this, query, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
+  FindTopic(query.topic, query.may_create, [this, query, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
     if (!topic.ok()) return std::move(done)(topic.status());
     std::move(done)(RouteOf(*topic, query.requested, query.habits, Leaderless::kAsLastResort));
   });
@@ -162,7 +156,10 @@ void RouteService::QueryAssignment(AssignmentQuery query, absl::AnyInvocable<voi
     auto with_group = [this, topic = *topic, query, done = std::move(done)](absl::StatusOr<index::GroupDefinition> group) mutable {
       // A shard creates it, at the first call. Only there is it known whether the offset service has merely lost the group, whose settings
       // a new one would replace.
-      if (absl::IsNotFound(group.status()) && options_.auto_create_groups) group = index::GroupDefinition{};
+      if (absl::IsNotFound(group.status()) && options_.auto_create_groups) {
+        if (query.may_create == index::MayCreate::kNo) return std::move(done)(index::GroupNeedsCreating(query.group));
+        group = index::GroupDefinition{};
+      }
       if (absl::IsNotFound(group.status())) {
         return std::move(done)(errors::ConsumerGroupNotFound(absl::StrCat("consumer group '", query.group, "' does not exist")));
       }
@@ -188,7 +185,7 @@ void RouteService::QueryAssignment(AssignmentQuery query, absl::AnyInvocable<voi
     if (!groups_) return definitions_.GetGroup(query.group, std::move(with_group));
     definitions_.GetGroup(query.group, groups_->Await(query.group, std::move(with_group)));
   };
-  FindTopic(query.topic, std::move(with_topic));
+  FindTopic(query.topic, query.may_create, std::move(with_topic));
 }
 
 }  // namespace fulmar::registry

@@ -53,15 +53,15 @@ class RouteService : public RouteSource, public ShardDirectory {
   void QueryAssignment(AssignmentQuery query, absl::AnyInvocable<void(absl::StatusOr<Assignment>) &&> done) override;
 
   using TopicDone = absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&>;
-  void FindTopic(const std::string& name, TopicDone done) override;
+  void FindTopic(const std::string& name, index::MayCreate may_create, TopicDone done) override;
   void LookUpTopic(const std::string& name, TopicDone done) override;
   std::vector<ShardPlace> Shards(const std::vector<std::string>& names) override { return table_.Places(names); }
   size_t CountShards() override { return table_.CountShards(); }
 
  private:
-  void MakeTopic(const std::string& name, TopicDone done);
-  // Consumers of dead letters may start before the first one: their topic is there as soon as the group is.
-  void MakeDeadLetterTopic(const std::string& name, TopicDone done);
+  void MakeTopic(const std::string& name, index::MayCreate may_create, TopicDone done);
+  // Consumers of dead letters or retries may start before the first one: their topic is there as soon as the group is.
+  void MakeTopicOfGroup(const std::string& name, index::MayCreate may_create, TopicDone done);
   // Logs and counts the topic that was made.
   TopicDone Made(TopicDone done);
   // Whether a client reaches this shard of the topic through the registries only.

@@ -34,12 +34,12 @@ class RouteServiceTest : public testing::Test {
   }
   absl::StatusOr<Route> QueryRoute(const std::string& topic, std::vector<Endpoint> requested = {}, Habits habits = {}) {
     absl::StatusOr<Route> answer;
-    service_->QueryRoute({topic, std::move(requested), habits}, [&](absl::StatusOr<Route> route) { answer = std::move(route); });
+    service_->QueryRoute({topic, std::move(requested), habits, index::MayCreate::kYes}, [&](absl::StatusOr<Route> route) { answer = std::move(route); });
     return answer;
   }
   absl::StatusOr<Assignment> QueryAssignment(const std::string& topic, const std::string& group, std::vector<Endpoint> requested = {}, Habits habits = {}) {
     absl::StatusOr<Assignment> answer;
-    service_->QueryAssignment({topic, group, std::move(requested), habits}, [&](absl::StatusOr<Assignment> a) { answer = std::move(a); });
+    service_->QueryAssignment({topic, group, std::move(requested), habits, index::MayCreate::kYes}, [&](absl::StatusOr<Assignment> a) { answer = std::move(a); });
     return answer;
   }
   void Use(RouteServiceOptions options) { service_ = std::make_unique<RouteService>(options, table_, definitions_); }

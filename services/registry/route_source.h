@@ -9,6 +9,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "services/index/definitions.h"
+#include "services/index/may_create.h"
 
 namespace fulmar::registry {
 
@@ -54,12 +55,14 @@ struct RouteQuery {
   std::string topic;                // whole name
   std::vector<Endpoint> requested;  // how the client reaches the registries, as it says it: some clients compare it with the route
   Habits habits = {};
+  index::MayCreate may_create = index::MayCreate::kNo;
 };
 
 struct AssignmentQuery {
   std::string topic, group;
   std::vector<Endpoint> requested;
   Habits habits = {};
+  index::MayCreate may_create = index::MayCreate::kNo;
 };
 struct AssignedQueue {
   RouteBroker broker;
@@ -92,9 +95,9 @@ class ShardDirectory {
  public:
   virtual ~ShardDirectory() = default;
   // Errors and callbacks as RouteSource's.
-  virtual void FindTopic(const std::string& name, absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) = 0;
-  // The same, but a missing topic is never created. A directory whose FindTopic() creates topics must override it.
-  virtual void LookUpTopic(const std::string& name, absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) { FindTopic(name, std::move(done)); }
+  virtual void FindTopic(const std::string& name, index::MayCreate may_create, absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) = 0;
+  // The same, but a missing topic is never created, not even that of a group. A directory whose FindTopic() creates topics must override it.
+  virtual void LookUpTopic(const std::string& name, absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) { FindTopic(name, index::MayCreate::kNo, std::move(done)); }
   // Those of `names` that have ever been there, in this order; no names: all, by name.
   virtual std::vector<ShardPlace> Shards(const std::vector<std::string>& names) = 0;
   // Also counts stopped shards that topics still name. A client that cannot name shards must not take the last running one for the only one.

@@ -342,7 +342,7 @@ void TelemetryHandler::TellNewPolicies() {
     }
   }
   for (auto& [group, streams] : consumers) {
-    host_.ResolveGroup(group, [streams = std::move(streams)](const absl::StatusOr<index::GroupDefinition>& definition) {
+    host_.ResolveGroup(group, index::MayCreate::kNo, [streams = std::move(streams)](const absl::StatusOr<index::GroupDefinition>& definition) {
       if (!definition.ok()) return;  // its clients hear of that with their next call
       for (const std::shared_ptr<Stream>& stream : streams) stream->TellIfNew(*definition);
     });

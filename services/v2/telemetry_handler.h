@@ -18,6 +18,7 @@
 #include "services/common/grpc/rpc_service.h"
 #include "services/common/threads/executor.h"
 #include "services/index/definitions.h"
+#include "services/index/may_create.h"
 #include "services/v2/settings_convert.h"
 
 namespace fulmar::v2edge {
@@ -29,12 +30,10 @@ class TelemetryHost {
   virtual absl::Time Now() const = 0;
   virtual absl::Status CheckFilter(int32_t type, std::string_view expression) = 0;
   // The definition of a group, made first where that is allowed. `done` exactly once, on the loop that has called, not inside the call.
-  virtual void ResolveGroup(std::string group, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) = 0;
+  virtual void ResolveGroup(std::string group, index::MayCreate may_create, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) = 0;
   // The same for a consumer of `topics`: nothing that is sent to a broadcast group after the answer passes this client by.
-  virtual void ResolveConsumer(const CallInfo& /*call*/, std::string group, std::vector<std::string> /*topics*/,
-                               absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) {
-    ResolveGroup(std::move(group), std::move(done));
-  }
+  virtual void ResolveConsumer(const CallInfo& call, std::string group, std::vector<std::string> topics,
+                               absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) = 0;
   virtual void StreamOpened(const CallInfo& call) = 0;
   virtual void StreamEnded(const CallInfo& call) = 0;
   // The client said something; `group` is empty for producers.

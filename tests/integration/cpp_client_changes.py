@@ -429,7 +429,7 @@ def _(context):
     with agent_of(context) as agent:
         neighbour = PushConsumer(agent, server.endpoint, "g", {"t": "*"})
         PushConsumer(agent, server.endpoint, "g", {"t": "*"}).stop()
-        server.ctl("topic", "delete", "t", "--force")
+        server.ctl("topic", "delete", "t", "--force", "--purge")
         server.ctl("send", "t", "first")
         same(bodies(delivered(neighbour, 1)), ["first"])
         neighbour.stop()

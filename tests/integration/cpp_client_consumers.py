@@ -39,7 +39,7 @@ def _(context):
             stored(producer, [message(topic, 100 + i) for i in range(5)])
             consumers[count] = Client(agent, "pull", server.endpoint, subscriptions={topic: "*"})
             polled(consumers[count], 5)
-            server.ctl("topic", "delete", "--force", topic)
+            server.ctl("topic", "delete", "--force", "--purge", topic)
             stored(Producer(agent, server.endpoint), [message(topic, i) for i in range(count)])
 
         for count, consumer in consumers.items():

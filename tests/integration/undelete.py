@@ -162,11 +162,12 @@ def follow_remedy(shards):
     return command[-1]
 
 
-@case("undelete: --replace takes the name back from a topic that a producer has made, and loses none of its messages")
+@case("undelete: --replace takes the name back from a newer topic, and loses none of its messages")
 def _(context):
     shards = Shards(context, "a", "b")
     half_read(shards)
     shards.ctl("topic", "delete", "t", "--force")
+    shards.ctl("topic", "create", "t")
     shards.ctl("send", "t", "meanwhile")
 
     said = shards.registry.run_ctl("topic", "undelete", "t", "--replace").stderr
@@ -236,7 +237,7 @@ def _(context):
 def _(context):
     server = context.server("--definitions.keep_deleted=6s")
     for flags in ([], [], ["--purge"]):
-        server.ctl("send", "t", "x")
+        server.ctl("topic", "create", "t")
         server.ctl("topic", "delete", "t", *flags)
     same(deleted(server, "topic"), ["t", "t"], "what is kept")
     check("--id" in server.ctl("topic", "purge", "t", status=CONFLICT), "it does not guess")
@@ -299,6 +300,7 @@ def _(context):
     half_read(shards)
     shards.ctl("group", "delete", "g", "--force")
     shards.ctl("topic", "delete", "t", "--force")
+    shards.ctl("topic", "create", "t")
     shards.ctl("send", "t", "new")
     lose_offset_data(context, shards)
     shards.offset.start()

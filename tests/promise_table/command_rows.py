@@ -213,7 +213,7 @@ def topic_anew(c):
     c.begin()
     c.stop()
     c.send("x", "y")
-    c.ctl("topic", "delete", c.topic, "--force")
+    c.ctl("topic", "delete", c.topic, "--force", "--purge")
     c.send("a", "b")
     c.start()
     c.expect("a", "b")

@@ -207,7 +207,7 @@ class ShortenedLogs {
     for (const auto& [topic, bodies] : promised_) SubscribeBroadcast(topic);
   }
   void SubscribeBroadcast(const std::string& topic) {
-    Insist<index::TopicDefinition>("a look-up", [&](auto done) { SomeShard().ResolveTopic(topic, done); });
+    Insist<index::TopicDefinition>("a look-up", [&](auto done) { SomeShard().ResolveTopic(topic, {}, done); });
     Insist<bool>("a subscription", [&](auto done) {
       SomeShard().Subscribe({.client_id = "broadcast"}, "broadcast", {topic}, AsStatus(done));
     });

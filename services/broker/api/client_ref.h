@@ -5,10 +5,23 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
+#include "absl/status/status.h"
 #include "services/common/base/user_quota.h"
+#include "services/index/may_create.h"
 
 namespace fulmar::broker {
+
+// The user who has signed a call. Threads: any.
+class CallingUser {
+ public:
+  virtual ~CallingUser() = default;
+  // Names the user in a half message. 0: the caller has shown no credentials.
+  virtual uint64_t hash() const = 0;
+  // Refuses, with a line in the audit log, if a denial keeps the topic's messages from the user.
+  virtual absl::Status CheckNotDenied(std::string_view topic) const = 0;
+};
 
 // Who calls, as the edge learnt it from metadata and telemetry.
 struct ClientRef {
@@ -37,7 +50,12 @@ struct ClientRef {
   // (GroupFilters).
   enum class Guest : uint8_t { kNo, kLooks, kConsumes };
   Guest guest = Guest::kNo;
+  // WithUser() sets the last three.
   std::shared_ptr<const common::UserQuota> quota = nullptr;  // of the user who calls; null: none
+  index::MayCreate may_create = index::MayCreate::kNo;
+  std::shared_ptr<const CallingUser> user = nullptr;  // null without users, and where the server calls itself
+
+  uint64_t user_hash() const { return user == nullptr ? 0 : user->hash(); }
   friend bool operator==(const ClientRef&, const ClientRef&) = default;
 };
 

@@ -346,10 +346,10 @@ class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCa
   // It leaves this group, or stops producing if the group is empty. Other users of the same client id go on.
   virtual void ClientTerminated(const ClientRef& client, const std::string& group) = 0;
 
-  // The topic or group as this shard holds it, made first where the switch for automatic creation allows.
+  // The topic or group as this shard holds it, made first where the switch for automatic creation and `may_create` allow.
   // Errors: TopicNotFound / ConsumerGroupNotFound / Illegal... (checked before), Unavailable.
-  virtual void ResolveTopic(std::string topic, Done<index::TopicDefinition> done) = 0;
-  virtual void ResolveGroup(std::string group, Done<index::GroupDefinition> done) = 0;
+  virtual void ResolveTopic(std::string topic, index::MayCreate may_create, Done<index::TopicDefinition> done) = 0;
+  virtual void ResolveGroup(std::string group, index::MayCreate may_create, Done<index::GroupDefinition> done) = 0;
 
   virtual void DescribeTopic(std::string topic, Done<TopicState> done) = 0;
   virtual void DescribeGroup(std::string group, Done<GroupState> done) = 0;

@@ -25,6 +25,8 @@ struct ShardOptions {
   bool auto_create_groups = true;
   int32_t auto_create_queues = 4;
 
+  bool has_users = false;  // Only then does it take a right to create, and do half messages belong to somebody.
+
   // Receiving.
   int32_t max_batch = 32;
   uint64_t max_batch_bytes = 256 << 10;                  // of one answer, unless its first message is larger: what a slow line carries in time

@@ -28,6 +28,7 @@ struct OrphanedTransaction {
   std::string topic;            // whole name
   common::SharedBytes record;   // ParseMessageRecord()
   std::string transaction_id;
+  uint64_t user = 0;  // CallingUser::hash() of the only user who may be asked; 0: any may
 };
 // Stands for a producer group of classic clients among the topics of Shard::ClientProduces(); no topic can have this name.
 // `group`: ClientHash() of the group's name.

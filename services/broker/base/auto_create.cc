@@ -10,6 +10,7 @@
 #include "services/common/base/errors.h"
 #include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
+#include "services/index/group_topics.h"
 
 namespace fulmar::broker {
 namespace {
@@ -101,14 +102,18 @@ void AutoCreate::Stop(const absl::Status& why) {
   deleted_in_use_.clear();
   united_.clear();
   for (auto& [name, waiting] : std::exchange(waiting_topics_, {})) {
-    for (UseTopic& use : waiting) std::move(use)(why);
+    for (UseTopic& use : waiting.uses) std::move(use)(why);
   }
   for (auto& [name, waiting] : std::exchange(waiting_groups_, {})) {
-    for (UseGroup& use : waiting) std::move(use)(why);
+    for (UseGroup& use : waiting.uses) std::move(use)(why);
   }
 }
 
-void AutoCreate::WithTopic(const std::string& name, UseTopic use) { ResolveTopic(name, Creation::kAsAllowed, std::move(use)); }
+void AutoCreate::WithTopic(const std::string& name, index::MayCreate may_create, UseTopic use) {
+  // The topics of a group are the server's own, and their consumers may start before the first message.
+  const bool has_right = HasRight(may_create) || context_.state.FindGroup(std::string(index::GroupOfTopic(name))) != nullptr;
+  ResolveTopic(name, has_right ? Creation::kAsAllowed : Creation::kLacksRight, std::move(use));
+}
 
 void AutoCreate::WithDeadLetterTopic(const std::string& group, UseTopic use) {
   ResolveTopic(index::DeadLetterTopicOf(group), Creation::kAlways, std::move(use));
@@ -179,36 +184,35 @@ void AutoCreate::ResolveTopic(const std::string& name, Creation creation, UseTop
     if (topic->deleting) return std::move(use)(errors::TopicNotFound(absl::StrCat("topic '", name, "' is being deleted")));
     return std::move(use)(topic);
   }
-  if (creation == Creation::kAsAllowed) {
+  if (creation != Creation::kAlways) {
     if (absl::Status status = index::CheckTopicName(name); !status.ok()) return std::move(use)(status);
   }
-  std::vector<UseTopic>& waiting = waiting_topics_[name];
-  waiting.push_back(std::move(use));
-  if (waiting.size() > 1) return;
+  Waiting<UseTopic>& waiting = waiting_topics_[name];
+  waiting.creation = std::max(waiting.creation, creation);
+  waiting.uses.push_back(std::move(use));
+  if (waiting.uses.size() > 1) return;
   context_.env.definitions.GetTopic(
-      name, context_.OnShard<absl::StatusOr<index::TopicDefinition>>([this, name, creation](absl::StatusOr<index::TopicDefinition> topic) {
-        OnTopic(name, creation, /*made=*/false, std::move(topic));
+      name, context_.OnShard<absl::StatusOr<index::TopicDefinition>>([this, name](absl::StatusOr<index::TopicDefinition> topic) {
+        OnTopic(name, /*made=*/false, std::move(topic));
       }));
 }
 
-void AutoCreate::OnTopic(const std::string& name, Creation creation, bool made, absl::StatusOr<index::TopicDefinition> topic, bool joined) {
+void AutoCreate::OnTopic(const std::string& name, bool made, absl::StatusOr<index::TopicDefinition> topic, bool joined) {
   if (!waiting_topics_.contains(name)) return;  // stopped meanwhile
+  const Creation creation = waiting_topics_.at(name).creation;
   if (absl::IsNotFound(topic.status()) && !made) {
-    if (creation == Creation::kAsAllowed && !context_.options.auto_create_topics) {
+    if (creation != Creation::kAlways && !context_.options.auto_create_topics) {
       return AnswerTopic(name, errors::TopicNotFound(absl::StrCat("topic '", name, "' does not exist")));
     }
-    index::TopicDefinition wanted;
-    wanted.name = name;
-    const bool dead_letters = name.starts_with(index::kDeadLetterPrefix), retries = name.starts_with(kRetryPrefix);
-    // Retries wait for their time. The first message of any other topic may be of any type.
-    if (!dead_letters) wanted.type = retries ? index::TopicType::kDelay : index::TopicType::kMixed;
-    wanted.queues = dead_letters || retries ? 1 : context_.options.auto_create_queues;
-    auto ensured = context_.OnShard<absl::StatusOr<index::TopicDefinition>>([this, name, creation](absl::StatusOr<index::TopicDefinition> answer) {
-      OnTopic(name, creation, /*made=*/true, std::move(answer));
+    if (creation == Creation::kLacksRight) return AnswerTopic(name, index::TopicNeedsCreating(name));
+    index::TopicDefinition wanted = index::DefaultTopic(name, context_.options.auto_create_queues);
+    auto ensured = context_.OnShard<absl::StatusOr<index::TopicDefinition>>([this, name](absl::StatusOr<index::TopicDefinition> answer) {
+      OnTopic(name, /*made=*/true, std::move(answer));
     });
     if (creation == Creation::kAlways) return context_.env.definitions.EnsureTopic(std::move(wanted), std::move(ensured));
     return context_.env.definitions.AutoCreateTopic(std::move(wanted), std::move(ensured));
   }
+  if (absl::IsNotFound(topic.status()) && creation != Creation::kAlways) return AnswerTopic(name, topic.status());  // it was deleted
   if (!topic.ok()) return AnswerTopic(name, StoreError("topic", name, topic.status()));
   // A dead-letter topic may be older than this shard.
   if (!HeldHere(*topic) && creation == Creation::kAlways && !joined) return JoinTopic(name, *topic);
@@ -221,14 +225,14 @@ void AutoCreate::JoinTopic(const std::string& name, const index::TopicDefinition
   context_.env.definitions.ReportHolder(
       {.shard = context_.options.name, .topic_id = topic.topic_id, .what = index::HolderReport::What::kHolds, .ends = {}},
       context_.OnShard<absl::StatusOr<index::TopicDefinition>>([this, name](absl::StatusOr<index::TopicDefinition> updated) {
-        OnTopic(name, Creation::kAlways, /*made=*/true, std::move(updated), /*joined=*/true);
+        OnTopic(name, /*made=*/true, std::move(updated), /*joined=*/true);
       }));
 }
 
 void AutoCreate::AnswerTopic(const std::string& name, const absl::Status& status) {
   auto it = waiting_topics_.find(name);
   if (it == waiting_topics_.end()) return;
-  std::vector<UseTopic> waiting = std::move(it->second);
+  std::vector<UseTopic> waiting = std::move(it->second.uses);
   waiting_topics_.erase(it);
   for (UseTopic& use : waiting) {
     Topic* topic = status.ok() ? context_.state.FindTopic(name) : nullptr;
@@ -240,7 +244,7 @@ void AutoCreate::AnswerTopic(const std::string& name, const absl::Status& status
   }
 }
 
-void AutoCreate::WithGroup(const std::string& name, UseGroup use) {
+void AutoCreate::WithGroup(const std::string& name, index::MayCreate may_create, UseGroup use) {
   // The watch may bring a new group before the answer does. A later call must not overtake those that wait for that.
   if (Group* group = context_.state.FindGroup(name); group != nullptr && !waiting_groups_.contains(name)) {
     if (group->deleting) {
@@ -249,9 +253,10 @@ void AutoCreate::WithGroup(const std::string& name, UseGroup use) {
     return std::move(use)(group);
   }
   if (absl::Status status = index::CheckGroupName(name); !status.ok()) return std::move(use)(status);
-  std::vector<UseGroup>& waiting = waiting_groups_[name];
-  waiting.push_back(std::move(use));
-  if (waiting.size() > 1) return;
+  Waiting<UseGroup>& waiting = waiting_groups_[name];
+  if (HasRight(may_create)) waiting.creation = Creation::kAsAllowed;
+  waiting.uses.push_back(std::move(use));
+  if (waiting.uses.size() > 1) return;
   context_.env.definitions.GetGroup(
       name, context_.OnShard<absl::StatusOr<index::GroupDefinition>>(
                 [this, name](absl::StatusOr<index::GroupDefinition> group) { OnGroup(name, /*made=*/false, std::move(group)); }));
@@ -263,6 +268,7 @@ void AutoCreate::OnGroup(const std::string& name, bool made, absl::StatusOr<inde
     if (!context_.options.auto_create_groups) {
       return AnswerGroup(name, errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' does not exist")));
     }
+    if (waiting_groups_.at(name).creation == Creation::kLacksRight) return AnswerGroup(name, index::GroupNeedsCreating(name));
     index::GroupDefinition wanted;
     wanted.name = name;
     context_.env.definitions.AutoCreateGroup(
@@ -278,7 +284,7 @@ void AutoCreate::OnGroup(const std::string& name, bool made, absl::StatusOr<inde
 void AutoCreate::AnswerGroup(const std::string& name, const absl::Status& status) {
   auto it = waiting_groups_.find(name);
   if (it == waiting_groups_.end()) return;
-  std::vector<UseGroup> waiting = std::move(it->second);
+  std::vector<UseGroup> waiting = std::move(it->second.uses);
   waiting_groups_.erase(it);
   for (UseGroup& use : waiting) {
     Group* group = status.ok() ? context_.state.FindGroup(name) : nullptr;

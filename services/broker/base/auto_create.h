@@ -12,6 +12,7 @@
 #include "absl/functional/any_invocable.h"
 #include "services/broker/base/name_changes.h"
 #include "services/broker/base/shard_context.h"
+#include "services/index/may_create.h"
 
 namespace fulmar::broker {
 
@@ -34,7 +35,7 @@ template <class Definition>
 using ComingByName = absl::btree_map<std::string, ComingCopies<Definition>>;
 
 // Keeps the shard's copies of topic and group definitions in step with their authority: a name that the shard does not know is asked
-// for (and made, where the switch allows), a change or deletion that the authority reports is written into the log. Everybody who
+// for (and made, where the switch and the caller's right allow), a change or deletion that the authority reports is written into the log. Everybody who
 // needs the same unknown name waits for one answer. Leader only.
 //
 // The last copy in the log counts, so no copy may be older than one in front of it, even if that is not applied yet.
@@ -52,8 +53,12 @@ class AutoCreate {
   // Known: `use` runs at once. Unknown: when its copy is in the log. Errors: TopicNotFound, IllegalTopic, HaNotAvailable, TooManyRequests.
   using UseTopic = absl::AnyInvocable<void(absl::StatusOr<Topic*>) &&>;
   using UseGroup = absl::AnyInvocable<void(absl::StatusOr<Group*>) &&>;
-  void WithTopic(const std::string& name, UseTopic use);
-  void WithGroup(const std::string& name, UseGroup use);
+  void WithTopic(const std::string& name, index::MayCreate may_create, UseTopic use);
+  void WithGroup(const std::string& name, index::MayCreate may_create, UseGroup use);
+  // For a group that earlier calls have used, so that nobody's right is needed.
+  void WithGroup(const std::string& name, UseGroup use) { WithGroup(name, index::MayCreate::kNo, std::move(use)); }
+  // Without users, everybody has the right. Any thread may call.
+  bool HasRight(index::MayCreate may_create) const { return may_create == index::MayCreate::kYes || !context_.options.has_users; }
   // The topics that belong to a group: one queue, made whatever the switch says.
   void WithDeadLetterTopic(const std::string& group, UseTopic use);
   void WithRetryTopic(const std::string& group, UseTopic use);
@@ -95,12 +100,17 @@ class AutoCreate {
   void Copy(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done);
 
  private:
-  enum class Creation { kAsAllowed, kAlways };
+  enum class Creation { kLacksRight, kAsAllowed, kAlways };
+  template <class Use>
+  struct Waiting {
+    Creation creation = Creation::kLacksRight;  // the most that one of them may cause
+    std::vector<Use> uses;
+  };
   // `pauses`: how often it may still wait for the watch to bring a deletion.
   void WithCurrentTopic(const std::string& name, int pauses, UseTopic use);
   void WithCurrentGroup(const std::string& name, int pauses, UseGroup use);
   void ResolveTopic(const std::string& name, Creation creation, UseTopic use);
-  void OnTopic(const std::string& name, Creation creation, bool made, absl::StatusOr<index::TopicDefinition> topic, bool joined = false);
+  void OnTopic(const std::string& name, bool made, absl::StatusOr<index::TopicDefinition> topic, bool joined = false);
   void JoinTopic(const std::string& name, const index::TopicDefinition& topic);
   void OnGroup(const std::string& name, bool made, absl::StatusOr<index::GroupDefinition> group);
   void AnswerTopic(const std::string& name, const absl::Status& status);
@@ -137,8 +147,8 @@ class AutoCreate {
   NameChanges names_{context_, [this] { return !coming_topics_.empty() || !coming_groups_.empty(); }};
   std::unique_ptr<index::DefinitionStore::Watch> watch_;
   bool watches_again_soon_ = false;
-  absl::btree_map<std::string, std::vector<UseTopic>> waiting_topics_;
-  absl::btree_map<std::string, std::vector<UseGroup>> waiting_groups_;
+  absl::btree_map<std::string, Waiting<UseTopic>> waiting_topics_;
+  absl::btree_map<std::string, Waiting<UseGroup>> waiting_groups_;
   ComingByName<index::TopicDefinition> coming_topics_;
   ComingByName<index::GroupDefinition> coming_groups_;
   absl::btree_set<std::string> deleted_in_use_;  // groups that wait to hear whether they have a successor

@@ -45,6 +45,7 @@ ClientTable::Client& ClientTable::Get(const ClientRef& ref, int64_t now_ms, uint
   client.may_lack_stream = ref.may_lack_stream;
   client.pauses_after_errors = ref.pauses_after_errors;
   client.is_guest = ref.guest != ClientRef::Guest::kNo;
+  if (ref.user != nullptr) client.user = ref.user->hash();
   client.last_call_ms = std::max(client.last_call_ms, now_ms);
   return client;
 }

@@ -114,6 +114,8 @@ class ClientTable {
   bool IsAbsent(uint64_t client_hash, int64_t now_ms) const { return NumberOf(client_hash) == 0 && now_ms >= heard_all_ms(); }
   // Its ClientHash(). It must be there.
   uint64_t HashOf(uint64_t number) const;
+  // CallingUser::hash() of its last call that named a user. It must be there.
+  uint64_t UserOf(uint64_t number) const { return clients_.at(number).user; }
   // Empty: it is not there.
   std::string IdOf(uint64_t number) const;
   // The id of a client that has a stream open, so that it can be told something; else nothing.
@@ -146,7 +148,7 @@ class ClientTable {
   };
   struct Client {
     std::string id;
-    uint64_t nonce = 0;
+    uint64_t nonce = 0, user = 0;
     bool slow = false, may_lack_stream = false, pauses_after_errors = false, got_messages = false, is_guest = false;
     Presence presence = Presence::kHere;
     size_t bytes = 0;

@@ -107,16 +107,18 @@ void ChannelSubscriptions::Recount(const Subscription& place) {
 void ChannelSubscriptions::Subscribe(SubscribeChannelsCommand command, DoneStatus done) {
   if (absl::Status valid = CheckSubscribing(command); !valid.ok()) return std::move(done)(std::move(valid));
   const std::string topic = command.topic;
-  AutoCreate::UseTopic with_topic = [this, call = Call{std::move(command), std::move(done)}](
-                                        const absl::StatusOr<Topic*>& fetched) mutable {
-    if (!fetched.ok()) return std::move(call.done)(fetched.status());
-    if (const auto lite = FindLiteTopic(context_.state, call.command.topic); !lite.ok())
-      return std::move(call.done)(lite.status());
-    const std::string group = call.command.group;
-    rules_.definitions.WithGroup(group, [this, call = std::move(call)](const absl::StatusOr<Group*>& found) mutable {
-      found.ok() ? Answer(std::move(call)) : std::move(call.done)(found.status());
-    });
-  };
+  AutoCreate::UseTopic with_topic =
+      [this, call = Call{std::move(command), std::move(done)}](const absl::StatusOr<Topic*>& fetched) mutable {
+        if (!fetched.ok()) return std::move(call.done)(fetched.status());
+        if (const auto lite = FindLiteTopic(context_.state, call.command.topic); !lite.ok())
+          return std::move(call.done)(lite.status());
+        const std::string group = call.command.group;
+        const index::MayCreate may_create = call.command.client.may_create;
+        rules_.definitions.WithGroup(group, may_create,
+                                     [this, call = std::move(call)](const absl::StatusOr<Group*>& found) mutable {
+                                       found.ok() ? Answer(std::move(call)) : std::move(call.done)(found.status());
+                                     });
+      };
   if (Topic* const known = context_.state.FindTopic(topic)) return std::move(with_topic)(known);
   rules_.definitions.WithCurrentTopic(topic, std::move(with_topic));
 }

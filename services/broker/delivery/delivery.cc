@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/delivered_handle.h"
+#include "services/broker/api/denied_origins.h"
 #include "services/broker/delivery/auto_renew.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
@@ -93,10 +94,11 @@ void Delivery::Receive(ReceiveId id, ReceiveCommand command, Done<std::vector<De
     if (group != nullptr && !group->deleting) return Start(std::move(receive), group->definition.name, *known);
   }
   const std::string topic_name = topic, group_name = receive->command.group;
+  const index::MayCreate may_create = receive->command.client.may_create;
   // The topic first: when neither exists, that is the error that helps.
-  definitions_.WithTopic(topic_name, [this, topic_name, group_name, receive = std::move(receive)](absl::StatusOr<Topic*> found) mutable {
+  definitions_.WithTopic(topic_name, may_create, [this, topic_name, group_name, may_create, receive = std::move(receive)](absl::StatusOr<Topic*> found) mutable {
     if (!found.ok()) return Refuse(std::move(receive->done), found.status());
-    definitions_.WithGroup(group_name, [this, topic_name, receive = std::move(receive)](absl::StatusOr<Group*> group) mutable {
+    definitions_.WithGroup(group_name, may_create, [this, topic_name, receive = std::move(receive)](absl::StatusOr<Group*> group) mutable {
       if (!group.ok()) return Refuse(std::move(receive->done), group.status());
       Topic* still = context_.state.FindTopic(topic_name);
       if (still == nullptr || still->deleting) {
@@ -454,7 +456,7 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
   std::optional<common::SharedBytes> body = TryReadMessage(context_, queue.queue.id, *entry);
   bool matches = false;
   if (IsFiltered(queue, receive) && !body.has_value()) budget -= queue.subscription.takers.CostOf(looks.bytes);  // the exact test follows its reading
-  if (IsFiltered(queue, receive) && body.has_value()) {
+  if (IsFiltered(queue, receive) && body.has_value() && !MustCheckOrigins(receive.command.client, receive.command.topic)) {
     const absl::StatusOr<MessageView> message = ParseMessageRecord(body->view());
     if (message.ok()) budget -= queue.subscription.takers.CostOf(message->user.size());
     matches = message.ok() && filter.Matches(*message);
@@ -564,7 +566,10 @@ void Delivery::Finish(WaitingReceive& receive) {
   // It was parked, perhaps for longer than a client may be silent, and is there all the same: under the number that it has now.
   receive.client = clients_.Touch(receive.command.client, now_ms);
   clients_.JoinGroup(receive.client, subscription->group_name());
+  absl::Status denied = ReleaseDenied(receive, now_ms);
   std::vector<Delivered> out = DeliverTaken(receive, *subscription, now_ms);
+  if (!denied.ok()) Wake(*subscription);  // another member may read them
+  if (out.empty() && !denied.ok()) return Refuse(std::move(parked_.Remove(receive.id)->done), std::move(denied));
   if (out.empty()) {
     if (receive.deadline_ms <= now_ms && (receive.command.wait > absl::ZeroDuration() || receive.subscriber != 0)) return OnDeadline(receive);
     subscription->waiting.AddFirst(receive.id);
@@ -583,6 +588,23 @@ void Delivery::Finish(WaitingReceive& receive) {
   context_.observer().OnDelivered(taken_from.topic_name(), subscription->group_name(), out.size(), bytes, redelivered);
   context_.quotas.Delivered(subscription->group->definition, answered->command.client, out.size(), bytes, now_ms);
   std::move(answered->done)(std::move(out));
+}
+
+absl::Status Delivery::ReleaseDenied(WaitingReceive& receive, int64_t now_ms) {
+  const ReceiveCommand& command = receive.command;
+  absl::Status first;
+  if (!MustCheckOrigins(command.client, command.topic)) return first;
+  for (TakenMessage& taken : receive.taken) {
+    if (!taken.read.ok() || !taken.queue->progress.IsHeld(taken.offset, taken.hold)) continue;
+    const absl::StatusOr<MessageView> message = ParseMessageRecord(taken.body.view());
+    const absl::Status allowed = message.ok() ? CheckOrigins(command.client, *message, command.topic) : absl::OkStatus();
+    if (allowed.ok()) continue;
+    first.Update(allowed);
+    taken.was_open = false;  // so that no run includes it
+    taken.queue->progress.Release(taken.offset, now_ms, now_ms);
+    changes_.Changed(*taken.queue);
+  }
+  return first;
 }
 
 // A flight is worked out once for each run of new messages. Clock, trace and QueueChanges are used once for each queue.

@@ -133,6 +133,8 @@ class Delivery {
   void StartReads(WaitingReceive& receive);
   void OnRead(ReceiveId id, std::vector<MessageToRead> messages);
   void Finish(WaitingReceive& receive);
+  // Gives back what the client's user must not see (denied_origins.h), which costs no attempt. Returns the first refusal.
+  absl::Status ReleaseDenied(WaitingReceive& receive, int64_t now_ms);
   // What was taken is out from now on, as far as it is still to be delivered.
   std::vector<Delivered> DeliverTaken(WaitingReceive& receive, const Subscription& subscription, int64_t now_ms);
   // False: the message is lost, unreadable, unwanted or expired, and has been dealt with.

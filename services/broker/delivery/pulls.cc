@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/denied_origins.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/base/slices.h"
@@ -259,13 +260,15 @@ void Pulls::Finish(uint64_t id) {
     if (message.ok() && (message->queue != delivered.queue || message->offset != delivered.offset)) {
       message = absl::DataLossError(absl::StrCat("found offset ", message->offset, " of queue ", message->queue));
     }
-    if (!message.ok()) {
+    const absl::Status allowed = message.ok() ? CheckOrigins(pull.command.client, *message, pull.command.topic) : absl::OkStatus();
+    if (!message.ok() || !allowed.ok()) {
       // Here the client keeps the place, so nothing is lost by saying so; what lies before it is given first.
       if (!good.empty()) {
         pull.next = delivered.offset;
         if (pull.command.archives) pull.missing = pull.missing_before[i];
         break;
       }
+      if (!allowed.ok()) return Fail(it, allowed);
       context_.observer().OnUnreadable();
       return Fail(it, errors::InternalServerError(absl::StrCat("message ", delivered.offset, " cannot be read: ", message.status().message())));
     }
@@ -444,7 +447,7 @@ void Pulls::Cancel(ReceiveId id) {
 
 void Pulls::UpdateOffset(const ClientRef& client, const std::string& topic, const std::string& group, int32_t queue, int64_t offset,
                          DoneStatus done) {
-  definitions_.WithGroup(group, [this, client, topic, queue, offset, done = std::move(done)](absl::StatusOr<Group*> found) mutable {
+  definitions_.WithGroup(group, client.may_create, [this, client, topic, queue, offset, done = std::move(done)](absl::StatusOr<Group*> found) mutable {
     if (!found.ok()) return std::move(done)(found.status());
     const absl::StatusOr<Queue*> its_queue = FindQueue(context_, topic, queue);
     if (!its_queue.ok()) return std::move(done)(its_queue.status());

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "services/broker/edge/with_user.h"
 #include "services/v2/client_traits.h"
 #include "services/v2/doctor_id.h"
 
@@ -12,15 +13,15 @@ ClientRef ClientOf(const v2edge::CallInfo& call) {
   const bool is_single_call = call.language == "JSON";
   using Guest = ClientRef::Guest;
   const Guest guest = call.guest.empty() ? Guest::kNo : call.guest == "consumes" ? Guest::kConsumes : Guest::kLooks;
-  return {.client_id = std::string(call.client_id),
-          .slow_heartbeat = traits.slow_heartbeat,
-          .may_lack_stream = traits.may_lack_stream,
-          .pauses_after_errors = traits.pauses_after_errors,
-          .nonce = call.nonce,
-          .chooses_ids = is_single_call || call.client_id == v2edge::kGivenIdsClient,
-          .has_no_session = is_single_call,
-          .guest = guest,
-          .quota = call.caller.quota()};
+  return WithUser({.client_id = std::string(call.client_id),
+                   .slow_heartbeat = traits.slow_heartbeat,
+                   .may_lack_stream = traits.may_lack_stream,
+                   .pauses_after_errors = traits.pauses_after_errors,
+                   .nonce = call.nonce,
+                   .chooses_ids = is_single_call || call.client_id == v2edge::kGivenIdsClient,
+                   .has_no_session = is_single_call,
+                   .guest = guest},
+                  call.caller);
 }
 
 }  // namespace fulmar::broker

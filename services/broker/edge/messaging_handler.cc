@@ -14,6 +14,7 @@
 #include "services/broker/edge/message_convert.h"
 #include "services/broker/edge/message_rules.h"
 #include "services/broker/edge/pull_reply_handler.h"
+#include "services/broker/edge/with_user.h"
 #include "services/broker/filter/filter_cache.h"
 #include "services/broker/state/message_record.h"
 #include "services/common/base/client_roles.h"
@@ -182,7 +183,7 @@ void MessagingHandler::Heartbeat(common::UnaryCall* unary, const pb::HeartbeatRe
   shard_.TouchClient(ClientOf(call), group);
   // The status finds a stalled archive through its group. One that has never reached its database makes no other call that would create it.
   if (!group.empty() && RoleOfClient(call.client_id) == ClientRole::kStalledArchive)
-    shard_.ResolveGroup(group, [](const absl::StatusOr<index::GroupDefinition>&) {});
+    shard_.ResolveGroup(group, MayCreateOf(call.caller), [](const absl::StatusOr<index::GroupDefinition>&) {});
   return reply.End(status);
 }
 
@@ -356,7 +357,7 @@ absl::Status MessagingHandler::CheckFilter(int32_t type, std::string_view expres
 
 void MessagingHandler::ResolveConsumer(const CallInfo& call, std::string group, std::vector<std::string> topics,
                                        absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) {
-  ResolveGroup(std::move(group), [this, client = ClientOf(call), topics = std::move(topics),
+  ResolveGroup(std::move(group), MayCreateOf(call.caller), [this, client = ClientOf(call), topics = std::move(topics),
                                   done = std::move(done)](absl::StatusOr<index::GroupDefinition> definition) mutable {
     if (!definition.ok() || topics.empty() || definition->mode != index::ConsumeMode::kBroadcast) return std::move(done)(std::move(definition));
     // A client that has its settings may expect everything that is sent from now on.
@@ -370,8 +371,8 @@ void MessagingHandler::ResolveConsumer(const CallInfo& call, std::string group, 
   });
 }
 
-void MessagingHandler::ResolveGroup(std::string group, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) {
-  shard_.ResolveGroup(std::move(group), [&back = loop(), done = std::move(done)](absl::StatusOr<index::GroupDefinition> definition) mutable {
+void MessagingHandler::ResolveGroup(std::string group, index::MayCreate may_create, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) {
+  shard_.ResolveGroup(std::move(group), may_create, [&back = loop(), done = std::move(done)](absl::StatusOr<index::GroupDefinition> definition) mutable {
     back.Post([done = std::move(done), definition = std::move(definition)]() mutable { std::move(done)(std::move(definition)); });
   });
 }

@@ -77,7 +77,7 @@ class MessagingHandler final : public v2edge::MessagingService, private v2edge::
   absl::Status CheckFilter(int32_t type, std::string_view expression) override;
   void ResolveConsumer(const v2edge::CallInfo& call, std::string group, std::vector<std::string> topics,
                        absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) override;
-  void ResolveGroup(std::string group, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) override;
+  void ResolveGroup(std::string group, index::MayCreate may_create, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) override;
   void RefusedSettings(const v2edge::CallInfo& call, const std::string& group, const absl::Status& why) override;
   void StreamOpened(const v2edge::CallInfo& call) override;
   void StreamEnded(const v2edge::CallInfo& call) override;

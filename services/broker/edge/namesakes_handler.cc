@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "services/broker/edge/with_user.h"
 #include "services/broker/state/message_record.h"
 
 namespace fulmar::broker {
@@ -25,7 +26,10 @@ std::vector<Namesakes::Stream> Namesakes::Choose(std::vector<Stream> streams, co
                                                  absl::Time now) {
   const absl::StatusOr<MessageView> half = ParseMessageRecord(question.record.view());
   std::erase_if(streams, [&](const Stream& stream) {
-    return stream.role == Stream::Role::kConsumer || !stream.call.caller.CheckPub(question.topic).ok();
+    // Anybody can open a stream under the id of another user's client.
+    const bool is_of_other_user = question.user != 0 && question.user != UserHashOf(stream.call.caller);
+    return stream.role == Stream::Role::kConsumer || is_of_other_user ||
+           !stream.call.caller.CheckPub(question.topic).ok();
   });
   if (!half.ok() || streams.empty()) return {};
   if (!streams.back().is_of_our_library) return {std::move(streams.back())};  // other clients make their own ids

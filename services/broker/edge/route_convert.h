@@ -9,6 +9,9 @@
 
 namespace fulmar::broker {
 
+// A broker sends this header when it asks a registry for a client who may not create topics, although the broker may.
+inline constexpr const char* kNoCreationHeader = "x-fulmar-no-creation";
+
 namespace pb = ::apache::rocketmq::v2;
 
 // What a client gave as its access point, without addresses that have no host. At most 16: each queue of a route may repeat them.

@@ -6,6 +6,7 @@
 #include "services/broker/edge/call_names_convert.h"
 #include "services/broker/edge/route_convert.h"
 #include "services/broker/edge/unary_reply_handler.h"
+#include "services/broker/edge/with_user.h"
 #include "services/v2/call_info_convert.h"
 
 namespace fulmar::broker {
@@ -21,6 +22,10 @@ constexpr absl::Duration kPythonGetsReady = absl::Milliseconds(50);
 registry::Habits HabitsOf(const v2edge::CallInfo& call) {
   return {.keeps_addresses = call.language == "HTTP",  // so Node.js calls itself
           .avoids_failures = call.language == "JAVA" || call.language == "DOTNET"};
+}
+
+index::MayCreate MayCreateIn(const common::CallContext& context) {
+  return context.Header(kNoCreationHeader).empty() ? MayCreateOf(context.caller()) : index::MayCreate::kNo;
 }
 
 // How the client reaches this server. Clients use several IP addresses as one place: when a connection breaks, they go to the next one. Of several names, as Go
@@ -50,6 +55,7 @@ void RouteHandler::QueryRoute(common::UnaryCall* unary, const pb::QueryRouteRequ
   auto reply = UnaryReply(unary, response, metrics_.Of("QueryRoute"), clock_, server_.loops().here());
   const CallInfo call = CallInfoOf(unary->context());
   registry::RouteQuery query{.topic = WholeName(request->topic(), call), .requested = AccessPointOf(request->endpoints(), unary->context()), .habits = HabitsOf(call)};
+  query.may_create = MayCreateIn(unary->context());
   absl::Status status = CheckClient(call);
   if (status.ok()) status = index::CheckTopicName(query.topic);
   if (status.ok()) status = call.caller.CheckRoute(query.topic);
@@ -79,6 +85,7 @@ void RouteHandler::QueryAssignment(common::UnaryCall* unary, const pb::QueryAssi
   const CallInfo call = CallInfoOf(unary->context());
   registry::AssignmentQuery query{
       .topic = WholeName(request->topic(), call), .group = WholeName(request->group(), call), .requested = AccessPointOf(request->endpoints(), unary->context()), .habits = HabitsOf(call)};
+  query.may_create = MayCreateIn(unary->context());
   reply.CountRefusalIn(metrics_, query.topic, query.group);
   if (const absl::Status status = CheckConsumer(call, query.topic, query.group); !status.ok()) return reply.End(status);
   routes_.QueryAssignment(std::move(query), [reply, topic = request->topic()](absl::StatusOr<registry::Assignment> assignment) {

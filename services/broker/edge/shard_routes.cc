@@ -13,7 +13,7 @@ registry::RouteBroker ShardRoutes::Self(const index::TopicDefinition& topic, con
 }
 
 void ShardRoutes::QueryRoute(registry::RouteQuery query, absl::AnyInvocable<void(absl::StatusOr<registry::Route>) &&> done) {
-  shard_.ResolveTopic(query.topic, [this, query, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
+  shard_.ResolveTopic(query.topic, query.may_create, [this, query, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
     if (!topic.ok()) return std::move(done)(topic.status());
     registry::Route route;
     route.brokers.push_back(Self(*topic, query.requested));
@@ -23,9 +23,9 @@ void ShardRoutes::QueryRoute(registry::RouteQuery query, absl::AnyInvocable<void
 }
 
 void ShardRoutes::QueryAssignment(registry::AssignmentQuery query, absl::AnyInvocable<void(absl::StatusOr<registry::Assignment>) &&> done) {
-  shard_.ResolveTopic(query.topic, [this, query, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
+  shard_.ResolveTopic(query.topic, query.may_create, [this, query, done = std::move(done)](absl::StatusOr<index::TopicDefinition> topic) mutable {
     if (!topic.ok()) return std::move(done)(topic.status());
-    shard_.ResolveGroup(query.group, [this, query, topic = *std::move(topic), done = std::move(done)](absl::StatusOr<index::GroupDefinition> group) mutable {
+    shard_.ResolveGroup(query.group, query.may_create, [this, query, topic = *std::move(topic), done = std::move(done)](absl::StatusOr<index::GroupDefinition> group) mutable {
       if (!group.ok()) return std::move(done)(group.status());
       registry::Assignment assignment;
       const registry::RouteBroker self = Self(topic, query.requested);

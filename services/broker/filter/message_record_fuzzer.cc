@@ -16,6 +16,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (message.ok()) {
     std::string again = EncodeMessageRecord(*message);
     if (message->sender != 0) AddSender(again, message->sender);
+    if (message->sending_user != 0) AddSendingUser(again, message->sending_user);
     if (!message->dedup_key.empty()) AddDedupKey(again, message->dedup_key);
     if (message->number != kNoNumber) AddNumber(again, message->number);
     FULMAR_CHECK(again == bytes);

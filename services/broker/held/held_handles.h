@@ -19,6 +19,9 @@ absl::StatusOr<std::string> MakeHeldHandle(const ShardContext& context, HeldKind
 // with the name of the thing: "is not one of this system".
 absl::StatusOr<RecallHandle> CheckHeldHandle(const ShardContext& context, HeldKind kind, std::string_view text, std::string_view topic);
 
+// The only user who may be asked about a half message and end it, or 0 if anybody may.
+inline uint64_t OwnerOf(const ShardContext& context, const HeldState& half) { return context.options.has_users ? half.user : 0; }
+
 }  // namespace fulmar::broker
 
 #endif  // FULMAR_BROKER_HELD_HANDLES_H_

@@ -39,9 +39,9 @@ void Producers::Add(uint64_t client, std::string_view topic, Because why) {
   clients[client] = why;
 }
 
-bool Producers::AddSender(uint64_t client_hash, std::string_view topic) {
+bool Producers::AddSender(uint64_t client_hash, std::string_view topic, uint64_t user) {
   const uint64_t client = clients_.NumberOf(client_hash);
-  if (client == 0 || !clients_.Reachable(client)) return false;
+  if (client == 0 || !clients_.Reachable(client) || !IsOf(client, user)) return false;
   Add(client, topic, Because::kSentHalf);
   return true;
 }
@@ -66,12 +66,12 @@ void Producers::Remove(const std::vector<uint64_t>& clients) {
   }
 }
 
-std::vector<Producers::Producer> Producers::Reachable(std::string_view topic) const {
+std::vector<Producers::Producer> Producers::Reachable(std::string_view topic, uint64_t user) const {
   std::vector<Producer> reachable;
   const auto it = of_topic_.find(topic);
   if (it == of_topic_.end()) return reachable;
   for (const auto& [client, why] : it->second) {
-    if (std::optional<std::string> id = clients_.Reachable(client)) reachable.push_back({client, *std::move(id), why});
+    if (std::optional<std::string> id = clients_.Reachable(client); id && IsOf(client, user)) reachable.push_back({client, *std::move(id), why});
   }
   return reachable;
 }

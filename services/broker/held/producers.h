@@ -25,17 +25,17 @@ class Producers {
   enum class Because { kNamedIt, kSentHalf };
   // What a client merely names is not kept when the table is full.
   void Add(uint64_t client, std::string_view topic, Because why);
-  // The sender of a half message, by the ClientHash() that lies with it. False: it has no stream open.
-  bool AddSender(uint64_t client_hash, std::string_view topic);
+  // The sender of a half message, by the ClientHash() that lies with it. False: Reachable() would leave it out.
+  bool AddSender(uint64_t client_hash, std::string_view topic, uint64_t user = 0);
   void Remove(const std::vector<uint64_t>& clients);
 
-  // Those with a stream open, by their numbers.
+  // Those with a stream open, by their numbers. Unless `user` is 0, only the clients of that user.
   struct Producer {
     uint64_t number = 0;
     std::string client_id;
     Because why = Because::kNamedIt;
   };
-  std::vector<Producer> Reachable(std::string_view topic) const;
+  std::vector<Producer> Reachable(std::string_view topic, uint64_t user = 0) const;
   // The hash under which the answers of this id count: `sender` if that is reachable under this id, and otherwise that of the id without a nonce.
   uint64_t HashOf(std::string_view client_id, uint64_t sender) const;
   // It is there, with a stream or without one.
@@ -45,6 +45,7 @@ class Producers {
   size_t topics() const { return of_topic_.size(); }
 
  private:
+  bool IsOf(uint64_t client, uint64_t user) const { return user == 0 || clients_.UserOf(client) == user; }
   void Erase(uint64_t client, std::string_view topic);
 
   ClientTable& clients_;  // counts what is kept here, too

@@ -46,12 +46,12 @@ void TransactionChecks::Look() {
   line_.Again();
 }
 
-bool TransactionChecks::SomebodyCame(uint32_t topic_id, const std::string& circle, const PassedOver& passed) {
+bool TransactionChecks::SomebodyCame(uint32_t topic_id, const Circle& circle, const PassedOver& passed) {
   const Topic* topic = context_.state.FindTopic(topic_id);
   if (topic == nullptr) return true;
-  const std::vector<Producers::Producer> there = producers_.Reachable(circle);
+  const std::vector<Producers::Producer> there = producers_.Reachable(circle.name, circle.user);
   if (std::any_of(there.begin(), there.end(), [&](const Producers::Producer& one) { return !passed.present.contains(one.number); })) return true;
-  return std::any_of(passed.senders.begin(), passed.senders.end(), [&](uint64_t sender) { return producers_.AddSender(sender, circle); });
+  return std::any_of(passed.senders.begin(), passed.senders.end(), [&](uint64_t sender) { return producers_.AddSender(sender, circle.name, circle.user); });
 }
 
 bool TransactionChecks::Waits(HeldDue due) const {
@@ -83,8 +83,8 @@ void TransactionChecks::FireIn(HeldEnds::Turn turn, HeldDue due, HeldTimers::Fir
   }
   const std::string& name = topic->definition.name;
   const uint64_t group = context_.state.held().ChoiceOf(due.id, state).producer_group;
-  const std::string circle = group == 0 ? name : ProducerGroupKey(group);
-  if (state.sender != 0) producers_.AddSender(state.sender, circle);
+  const Circle circle{.name = group == 0 ? name : ProducerGroupKey(group), .user = OwnerOf(context_, state)};
+  if (state.sender != 0) producers_.AddSender(state.sender, circle.name, circle.user);
   std::vector<std::string> clients = WhoMayKnow(due.id, state, circle);
   const bool rolled_back = OthersRolledBack(due.id, *topic, circle);
   if (state.checks >= static_cast<uint32_t>(context_.options.transaction_max_checks) && !rolled_back) {
@@ -101,12 +101,12 @@ void TransactionChecks::FireIn(HeldEnds::Turn turn, HeldDue due, HeldTimers::Fir
   PassOver(state, circle, std::move(done));
 }
 
-std::vector<std::string> TransactionChecks::WhoMayKnow(int64_t id, const HeldState& state, const std::string& circle) {
+std::vector<std::string> TransactionChecks::WhoMayKnow(int64_t id, const HeldState& state, const Circle& circle) {
   const TransactionAnswers& answers = producers_.answers();
   const bool spent = state.checks >= static_cast<uint32_t>(context_.options.transaction_max_checks);
   std::vector<std::pair<std::tuple<bool, uint32_t, bool, uint64_t>, std::string>> ranked;
   absl::btree_set<uint64_t> seen;  // clients with one id are asked together
-  for (Producers::Producer& one : producers_.Reachable(circle)) {
+  for (Producers::Producer& one : producers_.Reachable(circle.name, circle.user)) {
     const uint64_t hash = producers_.HashOf(one.client_id, state.sender);
     if (!seen.insert(hash).second) continue;
     const TransactionAnswers::Answer answer = answers.Of(id, hash);
@@ -120,26 +120,26 @@ std::vector<std::string> TransactionChecks::WhoMayKnow(int64_t id, const HeldSta
   return clients;
 }
 
-bool TransactionChecks::OthersRolledBack(int64_t id, const Topic& topic, const std::string& circle) {
+bool TransactionChecks::OthersRolledBack(int64_t id, const Topic& topic, const Circle& circle) {
   const TransactionAnswers& answers = producers_.answers();
   if (!answers.AnyRolledBack(id)) return false;
-  const std::vector<Producers::Producer> there = producers_.Reachable(circle);
+  const std::vector<Producers::Producer> there = producers_.Reachable(circle.name, circle.user);
   return std::none_of(there.begin(), there.end(), [&](const Producers::Producer& one) {
     const TransactionAnswers::Answer answer = answers.Of(id, ClientHash(one.client_id));
     // Who only sends other messages to the topic has nothing that could answer, and never will.
-    const bool must_know = one.why == Producers::Because::kSentHalf || topic.definition.type == index::TopicType::kTransaction || circle != topic.definition.name;
+    const bool must_know = one.why == Producers::Because::kSentHalf || topic.definition.type == index::TopicType::kTransaction || circle.name != topic.definition.name;
     return must_know && answer.asked > 0 && !answer.rolled_back;
   });
 }
 
-void TransactionChecks::PassOver(const HeldState& state, const std::string& circle, HeldTimers::Fired done) {
+void TransactionChecks::PassOver(const HeldState& state, const Circle& circle, HeldTimers::Fired done) {
   if (passed_over_.empty()) looked_ms_ = context_.NowMs();
   const auto [row, is_first] = passed_over_.try_emplace({state.topic_id, circle});
   PassedOver& passed = row->second;
   if (state.sender != 0 && passed.senders.size() < kMaxSenders) passed.senders.insert(state.sender);
   // Whoever was away for one of these messages may know of it.
   absl::btree_set<uint64_t> present_for_all;
-  for (const Producers::Producer& one : producers_.Reachable(circle)) {
+  for (const Producers::Producer& one : producers_.Reachable(circle.name, circle.user)) {
     if (is_first || passed.present.contains(one.number)) present_for_all.insert(one.number);
   }
   passed.present = std::move(present_for_all);
@@ -151,7 +151,7 @@ void TransactionChecks::Ask(HeldDue due, const HeldState& state, const Topic& to
   std::reverse(clients.begin(), clients.end());
   const uint64_t step = ++last_step_;
   Question& question = questions_[due.id];
-  question = {.due = due, .text = {.topic = topic.definition.name, .record = {}, .transaction_id = ""}, .clients = std::move(clients), .sender = state.sender, .done = std::move(done), .step = step};
+  question = {.due = due, .text = {.topic = topic.definition.name, .record = {}, .transaction_id = "", .user = OwnerOf(context_, state)}, .clients = std::move(clients), .sender = state.sender, .done = std::move(done), .step = step};
   context_.log->Read(state.body, state.body_bytes, life_.Bind([this, id = due.id, step](const absl::StatusOr<common::SharedBytes>& body) {
     Question* asked = Get(id, step);
     if (asked == nullptr) return;

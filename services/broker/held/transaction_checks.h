@@ -34,7 +34,8 @@ namespace fulmar::broker {
 // others have said it, the message waits for kRollBackAfter, so that the sender's program may come back from a failure and be asked. That costs
 // nothing: nobody waits for a message that is not delivered.
 //
-// A classic message names its producer group. The members of that group then take the place of the topic's producers.
+// A classic message names its producer group. The members of that group then take the place of the topic's producers. Of either, only those are asked
+// who call as the user who has sent the message.
 //
 // The right to change the message is not held while somebody is asked, so an end that comes meanwhile does not wait; the check then changes
 // nothing. A crash between the question and its record may have one asked once more than was counted, never less.
@@ -68,12 +69,17 @@ class TransactionChecks {
   };
   void Fire(HeldDue due, HeldTimers::Fired done);
   void FireIn(HeldEnds::Turn turn, HeldDue due, HeldTimers::Fired done);
-  // `circle`: under which name `producers_` has those who may be asked.
+  // Those who may be asked about a message.
+  struct Circle {
+    std::string name;   // under which `producers_` has them
+    uint64_t user = 0;  // OwnerOf() the message
+    friend auto operator<=>(const Circle&, const Circle&) = default;
+  };
   // Its sender, then the others: who was asked least often first, and of them those who sent half messages. Without those who said "roll back".
-  std::vector<std::string> WhoMayKnow(int64_t id, const HeldState& state, const std::string& circle);
+  std::vector<std::string> WhoMayKnow(int64_t id, const HeldState& state, const Circle& circle);
   // All others who must know of a message if their program sent it have said "roll back".
-  bool OthersRolledBack(int64_t id, const Topic& topic, const std::string& circle);
-  void PassOver(const HeldState& state, const std::string& circle, HeldTimers::Fired done);
+  bool OthersRolledBack(int64_t id, const Topic& topic, const Circle& circle);
+  void PassOver(const HeldState& state, const Circle& circle, HeldTimers::Fired done);
   void Ask(HeldDue due, const HeldState& state, const Topic& topic, std::vector<std::string> clients, HeldTimers::Fired done);
   void AskNext(int64_t id);
   void OnTaken(int64_t id, uint64_t step, bool taken);
@@ -84,7 +90,7 @@ class TransactionChecks {
   bool Waits(HeldDue due) const;
   struct PassedOver;
   // Somebody came who may know of what was passed over of this topic.
-  bool SomebodyCame(uint32_t topic_id, const std::string& circle, const PassedOver& passed);
+  bool SomebodyCame(uint32_t topic_id, const Circle& circle, const PassedOver& passed);
 
   ShardContext& context_;
   HeldEnds& ends_;
@@ -97,7 +103,7 @@ class TransactionChecks {
     absl::btree_set<uint64_t> senders;  // by ClientHash(): they may come back, and name no topic
     absl::btree_set<uint64_t> present;  // numbers of those who were there
   };
-  absl::btree_map<std::pair<uint32_t, std::string>, PassedOver> passed_over_;  // by topic and circle
+  absl::btree_map<std::pair<uint32_t, Circle>, PassedOver> passed_over_;  // by topic and circle
   int64_t looked_ms_ = 0;                              // since when nothing that was passed over was looked at
   Lifetime life_{context_.env.shard};
 };

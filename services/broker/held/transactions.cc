@@ -11,6 +11,7 @@
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/base/status_fields.h"
+#include "services/common/monitoring/log.h"
 
 namespace fulmar::broker {
 namespace {
@@ -44,6 +45,14 @@ absl::Status CheckIsOfMessage(std::string_view message_id, const absl::StatusOr<
   return errors::InvalidTransactionId(absl::StrCat(name, " is of another message; a restore of the shard may have lost the one that is meant"));
 }
 
+// Classic clients wait for no answer to an end, so the refusal is logged too.
+absl::Status CheckIsOwner(const ShardContext& context, const HeldState& half, const ClientRef& client, const Topic& topic) {
+  const uint64_t owner = OwnerOf(context, half);
+  if (owner == 0 || owner == client.user_hash()) return absl::OkStatus();
+  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "transaction_of_other_user", {{"topic", topic.definition.name}, {"client", client.client_id}});
+  return errors::Forbidden("another user has begun this transaction: only that user can end it, or an administrator with `fulmarctl transaction`");
+}
+
 }  // namespace
 
 void Transactions::End(const EndTransactionCommand& command, DoneStatus done) {
@@ -62,6 +71,7 @@ void Transactions::EndByNumber(const EndTransactionCommand& command, DoneStatus 
   const Topic* const topic = state && state->kind == HeldKind::kHalf ? context_.state.FindTopic(state->topic_id) : nullptr;
   if (topic == nullptr) return std::move(done)(errors::InvalidTransactionId(absl::StrCat(name, " is not known, or ended long ago")));
   if (absl::Status allowed = half.check_topic(topic->definition.name); !allowed.ok()) return std::move(done)(std::move(allowed));
+  if (absl::Status own = CheckIsOwner(context_, *state, command.client, *topic); !own.ok()) return std::move(done)(std::move(own));
   if (command.resolution == Resolution::kUnknown) return std::move(done)(absl::OkStatus());
   auto settle = [this, number = half.number, name, client = command.may_be_answer ? ClientHash(command.client.client_id) : 0, resolution = command.resolution,
                  done = std::move(done)](const absl::Status& checked) mutable {
@@ -83,6 +93,7 @@ void Transactions::EndIn(const Topic& topic, const EndTransactionCommand& comman
   if (!handle.ok()) return std::move(done)(errors::InvalidTransactionId(absl::StrCat("the transaction id ", handle.status().message())));
   if (command.resolution == Resolution::kUnknown) return std::move(done)(absl::OkStatus());  // it will be asked again
   const std::optional<HeldState> state = context_.state.held().Find(handle->id);
+  if (absl::Status own = CheckIsOwner(context_, state.value_or(HeldState()), command.client, topic); !own.ok()) return std::move(done)(std::move(own));
   const bool decides = !command.may_be_answer || (state && state->sender == ClientHash(command.client.client_id, command.client.nonce));
   Settle(handle->id, absl::StrCat("the transaction of message '", handle->message_id, "'"), decides ? 0 : ClientHash(command.client.client_id), command.resolution,
          [done = std::move(done)](const absl::Status& status) mutable { std::move(done)(ForProducer(status)); });

@@ -204,7 +204,8 @@ void Sender::Send(SendCommand&& command, Done<std::vector<SendOutcome>> done) {
     return turns_.Enter(*topic, std::move(command), std::move(done));
   }
   const std::string name = command.topic;
-  definitions_.WithTopic(name, [this, command = std::move(command), done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
+  const index::MayCreate may_create = command.client.may_create;
+  definitions_.WithTopic(name, may_create, [this, command = std::move(command), done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
     if (!topic.ok()) return std::move(done)(topic.status());
     turns_.Enter(**topic, std::move(command), std::move(done));
   });
@@ -375,6 +376,7 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
     return std::move(done)(std::move(turn));
   }
   const uint64_t sender = half ? ClientHash(command.client.client_id, command.client.nonce) : 0;
+  const uint64_t user = half && context_.state.format_version() >= kFormatWithSafeDefaults ? command.client.user_hash() : 0;
   if (half) producers_.Add(clients_.Touch(command.client, context_.NowMs()), command.topic, Producers::Because::kSentHalf);
   const HeldKind kind = half ? HeldKind::kHalf : HeldKind::kTimed;
   const auto batch = std::make_shared<Batch>(MakeBatch(command, std::move(done)));
@@ -387,6 +389,7 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
       const absl::Duration wait = message.recovery > absl::ZeroDuration() ? message.recovery : context_.options.transaction_first_check;
       due_ms = absl::ToUnixMillis(context_.env.clock.Now() + wait);
       if (sender != 0) AddSender(flat, sender);
+      if (user != 0) AddSendingUser(flat, user);
     }
     const HeldChoice choice{.queue = QueueOf(topic, command, message).value_or(-1), .producer_group = half ? ClientHash(command.producer_group) : 0};
     batch->outcomes[i].queue = std::max(choice.queue, 0);

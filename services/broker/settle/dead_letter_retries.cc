@@ -45,7 +45,7 @@ SubscribedQueue* DeadLetterRetries::MarksOf(const LettersOf& letters, int32_t qu
 }
 
 void DeadLetterRetries::WithMarks(const LettersOf& letters, DoneStatus then) {
-  definitions_.WithGroup(letters.progress_group,
+  definitions_.WithGroup(letters.progress_group, index::MayCreate::kYes,
                          [this, letters, then = std::move(then)](absl::StatusOr<Group*> group) mutable {
                            Topic* const topic = context_.state.FindTopic(letters.topic());
                            if (group.ok() && topic != nullptr) consumers_.Ensure(**group, *topic);

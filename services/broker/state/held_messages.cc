@@ -19,7 +19,7 @@ using index::ByteWriter;
 constexpr std::string_view kCountsKey = "wn";
 constexpr size_t kDueKeyBytes = 2 + 8 + 8;
 constexpr size_t kPositionKeyBytes = 2 + 8;
-constexpr size_t kLongestStateBytes = 43;
+constexpr size_t kLongestStateBytes = 51;
 
 std::string Key(char table, int64_t number) {
   std::string key = {'w', table};
@@ -78,7 +78,8 @@ std::string EncodeState(const HeldState& state) {
       writer.I64(state.body.value);
       writer.U32(state.body_bytes);
       writer.U32(state.tag_hash);
-      if (state.sender != 0) writer.U64(state.sender);
+      if (state.sender != 0 || state.user != 0) writer.U64(state.sender);
+      if (state.user != 0) writer.U64(state.user);
       break;
     case HeldStage::kReleased:
       writer.I64(state.end.value);
@@ -106,6 +107,7 @@ absl::StatusOr<HeldState> DecodeState(std::string_view bytes) {
       state.body_bytes = reader.U32();
       state.tag_hash = reader.U32();
       if (!reader.rest().empty()) state.sender = reader.U64();
+      if (!reader.rest().empty()) state.user = reader.U64();
       break;
     case HeldStage::kReleased:
       state.end.value = reader.I64();
@@ -255,6 +257,7 @@ void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const
   state.topic_id = message.topic_id;
   state.tag_hash = message.tag_hash;
   state.sender = message.sender;
+  state.user = message.sending_user;
   List(id, state, batch);
   const std::string body_row = EncodeBodyRow(id, message);
   batch.Put(BodyKey(position), body_row);

@@ -37,6 +37,7 @@ struct HeldState {
   uint32_t topic_id = 0;
   uint32_t tag_hash = 0;
   uint64_t sender = 0;      // ClientHash() of who sent a half message that waits; 0: not known
+  uint64_t user = 0;        // MessageView::sending_user of a half message that waits
   LogPosition end;          // the record that ended it
   DropReason reason = DropReason::kRecalled;  // of a dropped one
   friend bool operator==(const HeldState&, const HeldState&) = default;

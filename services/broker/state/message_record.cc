@@ -24,7 +24,7 @@ using record_layout::kTopicIdAt, record_layout::kQueueAt, record_layout::kOffset
 constexpr size_t kTypeAt = 1, kFlagsAt = 2, kTagHashAt = 12, kBornTimeAt = 32;
 constexpr size_t kSizesAt = record_layout::kLengthsAt;
 constexpr size_t kParts = 7;
-constexpr uint16_t kHasDedupKey = 1, kHasGroup = 2, kHasSender = 4, kHasNumber = 8;
+constexpr uint16_t kHasDedupKey = 1, kHasGroup = 2, kHasSender = 4, kHasNumber = 8, kHasUser = 16;
 constexpr size_t kMessageHeaderBytes = kSizesAt + kParts * sizeof(uint32_t);
 
 template <class T>
@@ -60,8 +60,8 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
   for (size_t part = 0; part < kParts; ++part) at += size_of(part);
   if (at > record.size()) return BadMessageRecord("of ", record.size(), " bytes has parts of ", at, " bytes");
   const auto flags = Load<uint16_t>(record, kFlagsAt);
-  if ((flags & ~(kHasDedupKey | kHasGroup | kHasSender | kHasNumber)) != 0) return BadMessageRecord("has flags ", flags, ", which this program does not know");
-  uint64_t group_hash = 0, sender = 0;
+  if ((flags & ~(kHasDedupKey | kHasGroup | kHasSender | kHasNumber | kHasUser)) != 0) return BadMessageRecord("has flags ", flags, ", which this program does not know");
+  uint64_t group_hash = 0, sender = 0, sending_user = 0;
   std::string_view dedup_key;
   if ((flags & kHasGroup) != 0) {
     if (record.size() - at < sizeof group_hash) return BadMessageRecord("of ", record.size(), " bytes lacks its message group");
@@ -74,6 +74,12 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
     sender = Load<uint64_t>(record, at);
     if (sender == 0) return BadMessageRecord("has a sender without a hash");
     at += sizeof sender;
+  }
+  if ((flags & kHasUser) != 0) {
+    if (record.size() - at < sizeof sending_user) return BadMessageRecord("of ", record.size(), " bytes lacks its user");
+    sending_user = Load<uint64_t>(record, at);
+    if (sending_user == 0) return BadMessageRecord("has a user without a hash");
+    at += sizeof sending_user;
   }
   if ((flags & kHasDedupKey) != 0) {
     if (record.size() - at < kDedupKeyBytes) return BadMessageRecord("of ", record.size(), " bytes lacks its dedup key");
@@ -109,6 +115,7 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
                      .dedup_key = dedup_key,
                      .group_hash = group_hash,
                      .sender = sender,
+                     .sending_user = sending_user,
                      .number = number};
 }
 
@@ -172,6 +179,11 @@ void PlaceMessage(std::string& record, uint32_t topic_id, int32_t queue, int64_t
 void AddSender(std::string& record, uint64_t sender) {
   AddFlag(record, kHasSender);
   record.append(reinterpret_cast<const char*>(&sender), sizeof sender);
+}
+
+void AddSendingUser(std::string& record, uint64_t user) {
+  AddFlag(record, kHasUser);
+  record.append(reinterpret_cast<const char*>(&user), sizeof user);
 }
 
 void AddDedupKey(std::string& record, std::string_view key) {

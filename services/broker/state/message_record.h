@@ -29,6 +29,7 @@ inline constexpr int64_t kNoNumber = -1;
 //   origin_topic | origin_id            only of a dead letter: where it came from (DeadLetterQueue)
 //   u64 group_hash                      only with flag 2: MessageGroupHash(message group)
 //   u64 sender                          only with flag 4: ClientHash() of who sent it; half messages have one
+//   u64 user                            only with flag 16, from format version 5 on: CallingUser::hash() of who sent a half message
 //   dedup key                           16 bytes, only with flag 1: sent to a topic with a dedup window (dedup.h)
 //   i64 number                          only with flag 8: its number in its channel
 struct MessageView {
@@ -43,6 +44,7 @@ struct MessageView {
   std::string_view dedup_key;  // empty or kDedupKeyBytes; EncodeMessageRecord() leaves it out: a copy is another message
   uint64_t group_hash = 0;  // of its message group; 0: it has none
   uint64_t sender = 0;      // of a half message; 0: not known. EncodeMessageRecord() leaves it out
+  uint64_t sending_user = 0;  // the same
   int64_t number = kNoNumber;  // EncodeMessageRecord() leaves it out
 };
 
@@ -60,8 +62,9 @@ size_t SystemOffsetOf(const MessageView& message);
 void CopyWithBody(std::string_view record, std::string_view body, char* out);
 
 inline constexpr size_t kDedupKeyBytes = 16;
-// Each to a record of EncodeMessageRecord(), once, the sender first.
+// Each to a record of EncodeMessageRecord(), once, and in this order.
 void AddSender(std::string& record, uint64_t sender);
+void AddSendingUser(std::string& record, uint64_t user);
 void AddDedupKey(std::string& record, std::string_view key);
 // After all else, to a record of `bytes` that has room for kChannelNumberBytes more.
 inline constexpr size_t kChannelNumberBytes = sizeof(int64_t);

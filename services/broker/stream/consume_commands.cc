@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/edge/call_names_convert.h"
+#include "services/broker/edge/with_user.h"
 #include "services/broker/state/batch_handle.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -43,7 +44,8 @@ uint32_t WindowOf(const stream::v1::Subscribe& request) {
 absl::StatusOr<ReceiveCommand> ToStreamReceive(const stream::v1::Subscribe& request, const v2edge::CallInfo& call,
                                                FilterCache& filters) {
   ReceiveCommand command;
-  command.client = {.client_id = std::string(call.client_id), .nonce = call.nonce, .by_stream = true};
+  command.client =
+      WithUser({.client_id = std::string(call.client_id), .nonce = call.nonce, .by_stream = true}, call.caller);
   command.topic = v2edge::WholeName(call.name_space, request.topic());
   command.group = v2edge::WholeName(call.name_space, request.group());
   FULMAR_RETURN_IF_ERROR(CheckConsumer(call, command.topic, command.group));

@@ -210,7 +210,7 @@ class FakeShard final : public UnimplementedShard {
     absl::MutexLock lock(&mutex_);
     state_.terminated.push_back(client.client_id);
   }
-  void ResolveTopic(std::string topic, Done<index::TopicDefinition> done) override {
+  void ResolveTopic(std::string topic, index::MayCreate, Done<index::TopicDefinition> done) override {
     Run([topic = std::move(topic), done = std::move(done)]() mutable {
       if (topic == "missing") return std::move(done)(errors::TopicNotFound("topic 'missing' does not exist"));
       index::TopicDefinition definition;
@@ -219,7 +219,7 @@ class FakeShard final : public UnimplementedShard {
       std::move(done)(definition);
     });
   }
-  void ResolveGroup(std::string group, Done<index::GroupDefinition> done) override {
+  void ResolveGroup(std::string group, index::MayCreate, Done<index::GroupDefinition> done) override {
     Run([this, group = std::move(group), done = std::move(done)]() mutable {
       absl::Status error;
       index::GroupDefinition definition;

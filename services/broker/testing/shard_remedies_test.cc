@@ -300,7 +300,7 @@ TEST_F(ShardRemediesTest, OldOffsetsCountNoMoreWhenGroupAndTopicWereMadeAgainAls
   ASSERT_TRUE(world.Do([&](auto done) { world.definitions.DeleteGroup("g", done); }).ok());
   MakeTopicAgain();
   world.definitions.groups["g"] = {.name = "g", .version = 2000};
-  ASSERT_TRUE(world.Ask<index::GroupDefinition>([&](auto done) { world.shard->ResolveGroup("g", done); }).ok());
+  ASSERT_TRUE(world.Ask<index::GroupDefinition>([&](auto done) { world.shard->ResolveGroup("g", {}, done); }).ok());
   world.scheduler.RunFor(absl::Seconds(2));
   world.Kill();
   world.Start();
@@ -319,7 +319,7 @@ TEST_F(ShardRemediesTest, AGroupThatIsMadeAgainKeepsItsChosenStartAlsoWithTheNex
   world.scheduler.RunFor(absl::Seconds(3));
   world.definitions.groups["g"] = {.name = "g", .version = 2000};
   world.definitions.groups["g"].earliest_was_chosen = true;
-  const auto known = world.Ask<index::GroupDefinition>([&](auto done) { world.shard->ResolveGroup("g", done); });
+  const auto known = world.Ask<index::GroupDefinition>([&](auto done) { world.shard->ResolveGroup("g", {}, done); });
   ASSERT_TRUE(known.value().earliest_was_chosen);
   world.scheduler.RunFor(absl::Milliseconds(100));
   world.Kill();

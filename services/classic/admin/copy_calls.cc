@@ -53,7 +53,7 @@ absl::Status TakeRanges(const nlohmann::json& ranges, broker::ConsumedElsewhere&
 absl::StatusOr<broker::ConsumedElsewhere> ConsumedOf(const Call& call) {
   FULMAR_RETURN_IF_ERROR(call.caller.CheckAdmin("END_CONSUMED_COPIES"));
   broker::ConsumedElsewhere command;
-  command.client = call.session->client();
+  command.client = call.client();
   FULMAR_ASSIGN_OR_RETURN(command.group, call.fields().Required("consumerGroup"));
   FULMAR_ASSIGN_OR_RETURN(command.queue.topic, call.fields().Required("topic"));
   FULMAR_ASSIGN_OR_RETURN(command.queue.queue, call.fields().Int("queueId"));
@@ -141,7 +141,8 @@ class Copies {
   absl::StatusOr<broker::SendCommand> ToSend(const Call& call) {
     FULMAR_RETURN_IF_ERROR(call.caller.CheckAdmin("STORE_COPIES"));
     broker::SendCommand command{
-        .client = call.session->client(), .topic = {}, .messages = {}, .are_copies = true, .is_classic = true};
+        .client = call.client(), .topic = {}, .messages = {}, .are_copies = true, .is_classic = true};
+    command.client.quota = nullptr;  // Copies count against no user.
     FULMAR_ASSIGN_OR_RETURN(command.topic, call.fields().Required("topic"));
     FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(command.topic));
     if (call.fields().Text("lite") == "true") command.type = kLite;

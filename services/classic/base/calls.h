@@ -13,6 +13,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "services/broker/api/shard.h"
+#include "services/broker/edge/with_user.h"
 #include "services/broker/filter/filter_cache.h"
 #include "services/classic/base/answer.h"
 #include "services/classic/base/held_calls.h"
@@ -52,8 +53,7 @@ struct Call {
   security::Caller caller;           // each handler checks it for the topics and groups that it is asked about
 
   const Fields& fields() const { return request.fields; }
-  // For sends and receives, which count against the quota of the user.
-  broker::ClientRef client() const { return {.client_id = session->client_id(), .quota = caller.quota()}; }
+  broker::ClientRef client() const { return broker::WithUser(session->client(), caller); }
 };
 
 // Hears who consumes. It is called on the session's loop.
@@ -100,6 +100,10 @@ class CallTable {
   common::Executor& loop() const { return loop_; }
   common::Clock& clock() const { return clock_; }
   SharedBounds& shared() const { return *shared_; }
+  // Whether the caller's administration goes into the audit log.
+  bool Audits(const security::Caller& caller) const {
+    return access_ != nullptr && access_->TrailOf(caller) != nullptr;
+  }
 
   // One handler for each code.
   void Add(RequestCode code, Handler handler);

@@ -49,7 +49,7 @@ void TakeHeartbeat(const Calls& calls, const Call& call, Reply reply) {
   session.Take(*std::move(beat));
   session.SetCaller(call.caller);
   if (is_first) KeepAlive(calls.core(), session);
-  calls.core().shard.TouchClient(session.client(), "");
+  calls.core().shard.TouchClient(call.client(), "");
   for (ConsumerWatcher* const watcher : calls.watchers()) watcher->OnHeartbeat(session);
   NameProducerGroups(calls.core(), session);  // only now can another loop find the client
   std::move(reply)({});

@@ -5,10 +5,12 @@
 
 namespace fulmar::classic {
 
-std::optional<Contact> Clients::FindProducer(std::string_view client_id, std::string_view producer_group) const {
+std::optional<Contact> Clients::FindProducer(std::string_view client_id, std::string_view producer_group,
+                                             uint64_t user) const {
   const absl::MutexLock lock(&mutex_);
   const auto [first, last] = contacts_.equal_range(client_id);
   for (auto each = first; each != last; ++each) {
+    if (user != 0 && user != broker::UserHashOf(each->second.caller())) continue;
     const std::vector<std::string>& groups = each->second.heartbeat().producer_groups;
     if (producer_group.empty() || std::find(groups.begin(), groups.end(), producer_group) != groups.end())
       return each->second;

@@ -19,8 +19,10 @@ namespace fulmar::classic {
 // Finds the connected clients of all loops by their ids, for what the server asks them. Threads: any.
 class Clients final : public ConsumerWatcher {
  public:
-  // One connection of the client that names this producer group, or any group if it is empty.
-  std::optional<Contact> FindProducer(std::string_view client_id, std::string_view producer_group) const;
+  // One connection of the client that names this producer group, or any group if it is empty. Unless `user` is 0, it
+  // must be of the user with that hash.
+  std::optional<Contact> FindProducer(std::string_view client_id, std::string_view producer_group,
+                                      uint64_t user = 0) const;
   // Nothing: the connection has sent no heartbeat, or has ended.
   std::optional<Contact> Find(const Session* session) const;
   // `use` runs without the lock.

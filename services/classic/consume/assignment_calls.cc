@@ -63,6 +63,7 @@ class Assigning : public std::enable_shared_from_this<Assigning> {
     topic_ = TextIn(body, "topic");
     client_id_ = TextIn(body, "clientId");
     strategy_ = TextIn(body, "strategyName");
+    may_create_ = broker::MayCreateOf(call.caller);
     FULMAR_RETURN_IF_ERROR(call.caller.CheckGroup(group_));
     FULMAR_RETURN_IF_ERROR(index::CheckGroupName(group_));
     FULMAR_RETURN_IF_ERROR(index::CheckTopicName(topic_));
@@ -73,7 +74,7 @@ class Assigning : public std::enable_shared_from_this<Assigning> {
   void TakeTopic(const Topic& topic) {
     if (topic.ok()) return TakeQueues(topic);
     if (is_retry()) return AskForMembers();  // its first pull creates it
-    core_.shard.ResolveTopic(topic_, Then(&Assigning::TakeQueues));
+    core_.shard.ResolveTopic(topic_, may_create_, Then(&Assigning::TakeQueues));
   }
 
   void TakeQueues(const Topic& topic) {
@@ -123,6 +124,7 @@ class Assigning : public std::enable_shared_from_this<Assigning> {
   LastTopics last_;
   Reply reply_;
   std::string group_, topic_, client_id_, strategy_;
+  index::MayCreate may_create_ = index::MayCreate::kNo;
   std::vector<std::string> shards_ = {core_.shard_name};
   size_t queues_ = 1;  // on each shard
   nlohmann::json assigned_ = nlohmann::json::array();

@@ -55,6 +55,7 @@ absl::StatusOr<LockRequest> AllowedRequest(const Call& call) {
   FULMAR_RETURN_IF_ERROR(call.caller.CheckNeed(security::Need::kGroup, "LOCK_BATCH_MQ"));
   FULMAR_ASSIGN_OR_RETURN(LockRequest request, ParseLockRequest(call.request.body.view()));
   FULMAR_RETURN_IF_ERROR(call.caller.CheckGroup(request.group));
+  request.client = broker::WithUser(std::move(request.client), call.caller);
   // One request renews the locks of all topics, so a forbidden one must not fail the others.
   std::erase_if(request.queues, [&](const broker::QueueName& queue) {
     return !call.caller.CheckConsume(request.group, queue.topic).ok();

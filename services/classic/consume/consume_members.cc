@@ -34,7 +34,10 @@ broker::GroupMember::Begins WhereItBegins(const ConsumerGroup& group) {
 }
 
 broker::GroupMember MemberOf(const Session& session, const ConsumerGroup& group, uint64_t connection) {
-  broker::GroupMember member{.client = session.client(), .group = group.name, .connection = connection, .topics = {}};
+  broker::GroupMember member{.client = broker::WithUser(session.client(), session.caller()),
+                             .group = group.name,
+                             .connection = connection,
+                             .topics = {}};
   for (const Subscription& each : group.subscriptions)
     member.topics.push_back({each.topic, each.expression, each.is_sql});
   member.is_broadcast = group.is_broadcast;
@@ -117,7 +120,8 @@ void WithConsumedTopic(const Core& core, const Call& call, const std::string& to
   if (topic.empty() || topic.starts_with('%') || !call.caller.CheckSub(topic).ok()) return std::move(then)();
   using Found = absl::StatusOr<index::TopicDefinition>;
   core.shard.ResolveTopic(
-      topic, OnLoop<Found>(core.loop, [then = std::move(then)](const Found&) mutable { std::move(then)(); }));
+      topic, broker::MayCreateOf(call.caller),
+      OnLoop<Found>(core.loop, [then = std::move(then)](const Found&) mutable { std::move(then)(); }));
 }
 
 const ConsumerGroup* FindGroup(const ClientFacts& client, std::string_view group) {

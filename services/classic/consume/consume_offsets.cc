@@ -53,7 +53,7 @@ void QueryGroupOffset(const Core& core, const Call& call, Reply reply) {
                                 AnswerOffset(core.loop, std::move(reply)));
   }
   broker::TakeQueueCommand command{
-      .client = call.session->client(),
+      .client = call.client(),
       .group = place->group,
       .queue = {place->topic, place->queue},
       .only_asks = group == nullptr || group->is_broadcast || place->group == broker::kToolsGroup};
@@ -74,7 +74,7 @@ void SaveGroupOffset(const Core& core, const Call& call, Reply reply) {
   // Java's and C++'s consumers save without waiting, unlike mqadmin. Go has no tool that saves.
   const ConsumerGroup* const group = FindGroup(*call.session, place->group);
   const bool may_seek = group != nullptr && group->type == "CONSUME_ACTIVELY";
-  broker::ClientRef client = call.session->client();
+  broker::ClientRef client = call.client();
   client.remembers_offset = (call.request.is_one_way || call.request.language == kGo) && !may_seek;
   core.shard.SaveOffset(std::move(client), place->group, {place->topic, place->queue}, *offset,
                         OnLoop<absl::Status>(core.loop, [reply = std::move(reply)](const absl::Status& saved) mutable {

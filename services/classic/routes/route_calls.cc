@@ -44,6 +44,8 @@ class Routes {
     if (*topic == kTemplateTopic) {
       absl::Status allowed = call.caller.CheckKnown();
       if (allowed.ok() && !options_.auto_create_topics) allowed = NoSuchTopic(*topic);
+      if (allowed.ok() && !call.caller.MayCreate())
+        allowed = errors::TopicNotFound("this user has no template for new topics: create them, or add `create: true`");
       return Everywhere(call, allowed, options_.auto_create_queues, kReadable | kWritable | kInheritable,
                         std::move(reply));
     }
@@ -62,12 +64,14 @@ class Routes {
     bool wants_quoted_ids;
     Language language;
     int32_t version;
+    index::MayCreate may_create;
   };
   static Asker AskerOf(const Call& call) {
     return {.session = call.session,
             .wants_quoted_ids = WantsQuotedIds(call.request),
             .language = call.request.language,
-            .version = call.request.version};
+            .version = call.request.version,
+            .may_create = broker::MayCreateOf(call.caller)};
   }
 
   // The route of a missing topic is known beforehand if there is only one way to one shard.
@@ -81,13 +85,13 @@ class Routes {
     // A dead-letter topic is made only for a group that exists, and the mirror has no other way to get one.
     const bool is_ordinary = !topic.starts_with(index::kDeadLetterPrefix);
     const bool is_tool = is_ordinary && (asker.session->is_tool() || IsOfStreams(topic));
-    const bool foresees = is_ordinary && !is_tool && IsForeseeable();
+    const bool foresees = is_ordinary && !is_tool && asker.may_create == index::MayCreate::kYes && IsForeseeable();
     auto answer = OnLoop<Found>(loop_, [this, asker, foresees, reply = std::move(reply)](Found found) mutable {
       if (foresees && absl::IsNotFound(found.status())) found.emplace().queues = options_.auto_create_queues;
       std::move(reply)(found.ok() ? RouteOf(*found, asker) : ErrorAnswer(found.status()));
     });
     if (is_tool || foresees) return directory_.LookUpTopic(topic, std::move(answer));
-    directory_.FindTopic(topic, std::move(answer));
+    directory_.FindTopic(topic, asker.may_create, std::move(answer));
   }
 
   Answer RouteOf(const index::TopicDefinition& topic, const Asker& asker) {

@@ -16,7 +16,7 @@ using ::testing::Not;
 struct Directory final : registry::ShardDirectory {
   static registry::Endpoint At(int32_t port) { return {registry::AddressScheme::kIpv4, "10.0.0.1", port}; }
 
-  void FindTopic(const std::string& name,
+  void FindTopic(const std::string& name, index::MayCreate,
                  absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) override {
     if (name.starts_with("absent")) return std::move(done)(errors::TopicNotFound("topic 'absent' does not exist"));
     std::move(done)(topic);

@@ -40,7 +40,7 @@ absl::StatusOr<broker::EndTransactionCommand> ToEnd(const Call& call) {
                             }};
   const bool was_asked =
       call.fields().Text("fromTransactionCheck") == "1" || call.fields().Flag("fromTransactionCheck");
-  return broker::EndTransactionCommand{.client = call.session->client(),
+  return broker::EndTransactionCommand{.client = call.client(),
                                        .topic = {},
                                        .transaction_id = MessageIdIn(call.fields(), number),
                                        .resolution = ResolutionOf(resolution),
@@ -124,7 +124,8 @@ void AskClassicProducer(const Calls& calls, const Clients& clients, const std::s
   const std::vector<Property> properties = ParseProperties(message.ok() ? message->properties : std::string_view());
   const std::string_view group = FindProperty(properties, property::kProducerGroup),
                          id = FindProperty(properties, property::kUniqueKey);
-  const std::optional<Contact> producer = group.empty() ? std::nullopt : clients.FindProducer(client_id, group);
+  const std::optional<Contact> producer =
+      group.empty() ? std::nullopt : clients.FindProducer(client_id, group, question.user);
   if (!producer.has_value() || !producer->caller().CheckPub(question.topic).ok()) return std::move(taken)(false);
 
   Frame request{.code = kCheckTransactionState};

@@ -134,6 +134,7 @@ broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
   out.auto_create_topics = options.definitions.auto_create_topics;
   out.auto_create_groups = options.definitions.auto_create_groups;
   out.auto_create_queues = options.definitions.auto_create_queues;
+  out.has_users = !options.security.acl.empty();
   out.max_batch = in.receive_max_batch;
   out.min_invisible = in.receive_min_invisible_duration;
   out.max_invisible = in.receive_max_invisible_duration;

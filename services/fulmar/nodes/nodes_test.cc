@@ -60,7 +60,7 @@ class NodesTest : public ::testing::Test {
 };
 
 TEST_F(NodesTest, AStoppedBrokerStillAnswersWhoeverCallsUntilItsServerIsShutDown) {
-  const absl::Status before = Answer<index::GroupDefinition>([&](auto done) { broker_->shard().ResolveGroup("g", std::move(done)); });
+  const absl::Status before = Answer<index::GroupDefinition>([&](auto done) { broker_->shard().ResolveGroup("g", {}, std::move(done)); });
   ASSERT_TRUE(before.ok()) << before;
   broker_->Stop();
   EXPECT_TRUE(absl::IsUnavailable(Answer<std::vector<broker::SendOutcome>>([&](auto done) {
@@ -76,7 +76,7 @@ TEST_F(NodesTest, AStoppedBrokerStillAnswersWhoeverCallsUntilItsServerIsShutDown
 }
 
 TEST_F(NodesTest, ABrokerThatFindsItsIndexDamagedMakesItAnewAtOnce) {
-  ASSERT_TRUE(Answer<index::GroupDefinition>([&](auto done) { broker_->shard().ResolveGroup("g", std::move(done)); }).ok());
+  ASSERT_TRUE(Answer<index::GroupDefinition>([&](auto done) { broker_->shard().ResolveGroup("g", {}, std::move(done)); }).ok());
   broker_.reset();
   {
     common::ThreadExecutor background("back");

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/edge/with_user.h"
 #include "services/classic/admin/admin_call.h"
 #include "services/classic/admin/name_server_calls.h"
 #include "services/classic/routes/route_calls.h"
@@ -40,14 +41,14 @@ class WhenReady final : public registry::ShardDirectory {
  public:
   WhenReady(registry::ShardDirectory& directory, const registry::RouteTable& table, const std::atomic<bool>& is_ready)
       : directory_(directory), table_(table), is_ready_(is_ready) {}
-  void FindTopic(const std::string& name,
+  void FindTopic(const std::string& name, index::MayCreate may_create,
                  absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) override {
-    if (is_ready_ || HasAllLeaders(table_, name)) return directory_.FindTopic(name, std::move(done));
+    if (is_ready_ || HasAllLeaders(table_, name)) return directory_.FindTopic(name, may_create, std::move(done));
     std::move(done)(errors::HaNotAvailable("this registry has just started, and does not know all brokers yet"));
   }
   void LookUpTopic(const std::string& name,
                    absl::AnyInvocable<void(absl::StatusOr<index::TopicDefinition>) &&> done) override {
-    is_ready_ ? directory_.LookUpTopic(name, std::move(done)) : FindTopic(name, std::move(done));
+    is_ready_ ? directory_.LookUpTopic(name, std::move(done)) : FindTopic(name, index::MayCreate::kNo, std::move(done));
   }
   std::vector<registry::ShardPlace> Shards(const std::vector<std::string>& names) override {
     return is_ready_ || !names.empty() ? directory_.Shards(names) : std::vector<registry::ShardPlace>();
@@ -195,8 +196,12 @@ void ClassicRegistry::PassMessage(classic::Call call, classic::Reply reply) {
   if (classic::IsHalf(classic::ParseProperties(header->properties)))
     return std::move(reply)(classic::ErrorAnswer(errors::HaNotAvailable("transactions begin at the shard itself")));
   using Found = absl::StatusOr<index::TopicDefinition>;
+  // Only the shard refuses a send, but a topic must not be created for one that it will refuse.
+  const security::Rights* const rights = call.caller.rights();
+  const bool may_send = rights == nullptr || rights->MayPub(header->topic);
+  const index::MayCreate may_create = may_send ? broker::MayCreateOf(call.caller) : index::MayCreate::kNo;
   directory_->FindTopic(
-      header->topic,
+      header->topic, may_create,
       classic::OnLoop<Found>(parts_.here().calls.loop(), [this, call = std::move(call),
                                                           reply = std::move(reply)](const Found& found) mutable {
         if (!found.ok()) return std::move(reply)(classic::ErrorAnswer(found.status()));

@@ -5,6 +5,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "services/broker/edge/with_user.h"
 #include "services/common/base/errors.h"
 #include "services/v2/call_info_convert.h"
 
@@ -28,7 +29,8 @@ GatewaySession::GatewaySession(StreamGateway& gateway, broker::StreamLine& line,
 }
 
 void GatewaySession::FindTopic(const std::string& name) {
-  gateway_.directory.FindTopic(name, OnLoop([this](absl::StatusOr<index::TopicDefinition> topic) {
+  gateway_.directory.FindTopic(name, broker::MayCreateOf(call_.caller),
+                               OnLoop([this](absl::StatusOr<index::TopicDefinition> topic) {
                                  if (!topic.ok()) return End(topic.status());
                                  topic_ = *std::move(topic);
                                  Look();
