@@ -30,7 +30,7 @@ class Part:
 
 SERVER = ["fulmar", "fulmarctl", "fulmar-archive", "fulmar-bench"]
 FOR_INTEGRATION = [*SERVER, "fulmar_integration_tests"]
-FOR_INTEROP = [*SERVER, "client_agent", "fulmar_failing_sync", "fulmar_shifted_clock"]
+FOR_INTEROP = [*SERVER, "client_agent", "client_hello_tls", "fulmar_failing_sync", "fulmar_shifted_clock"]
 FOR_TORTURE = [*FOR_INTEROP, "fulmar-torture", "fulmar_powerloss"]
 LANGUAGES = ["java", "go", "node", "python", "faults"]
 INSTALL_CLIENTS = ["tests/interop/run", "--install-only"]

@@ -28,7 +28,7 @@ from admission import Admission  # noqa: E402
 from context import AgentPool, Context  # noqa: E402
 from report import LOGS, ROOT, Case, Report, Skip, command_line, logs_of_run  # noqa: E402
 from scenario import SCENARIOS, Scenario  # noqa: E402
-import channel_scenarios, ecosystem_scenarios, remedy_scenarios, retry_scenarios, rolling_scenarios, token_scenarios, zone_scenarios  # noqa: E402,F401  pylint: disable=unused-import
+import channel_scenarios, closing_scenarios, ecosystem_scenarios, remedy_scenarios, retry_scenarios, rolling_scenarios, signing_in_scenarios, token_scenarios, zone_scenarios  # noqa: E402,F401  pylint: disable=unused-import
 import http_scenarios, ledger_scenarios, memory_scenarios, promise_scenarios, sink_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 import classic_cluster_scenarios, classic_consuming_scenarios, classic_scenarios, classic_tool_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 import dead_machine_scenarios, definition_scenarios, fixture_scenarios, machine_scenarios, migration_scenarios, mirror_scenarios, operator_scenarios, spring_scenarios, stream_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
@@ -94,7 +94,8 @@ class Run:
 
     def cluster_for(self, name, lang, s):
         if s.cluster:
-            return self.start(s.cluster(self.options.bin, self.logs / f"server-{name}-{lang}", self.has_own_world))
+            older = {"previous": self.options.previous} if s.upgrades else {}
+            return self.start(s.cluster(self.options.bin, self.logs / f"server-{name}-{lang}", self.has_own_world, **older))
         if s.own_server:
             return self.cluster(f"server-{name}-{lang}", s.lossy, self.options.previous if s.upgrades else None)
         if not s.lossy:

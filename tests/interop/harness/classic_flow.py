@@ -20,6 +20,7 @@ class Flow:
         self.sent = {}  # message id -> when its send began, and when it was acknowledged
         self.failed = collections.Counter()
         self.hindered = 0.0  # when the last send ended that failed or was slow
+        self._came_before = {}  # to members that were replaced
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._send)
 
@@ -37,10 +38,17 @@ class Flow:
 
     def came(self):
         """Message id -> when it came first."""
-        first = {}
+        first = dict(self._came_before)
         for message in (one for member in self.members for one in member.deliveries()):
             first[message.message_id] = min(message.at, first.get(message.message_id, message.at))
         return first
+
+    def hand_over(self, producer, members):
+        """These take the place of the present clients, as in a rolling update."""
+        leaving, self.producer = (*self.members, self.producer), producer
+        for client in leaving:
+            client.stop()
+        self._came_before, self.members = self.came(), members
 
     def went_on(self, gone, seconds):
         """Waits until all is well again after `gone`, in every queue. Returns the seconds until sends were quick and no

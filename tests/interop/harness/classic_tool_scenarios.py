@@ -177,7 +177,7 @@ def mqadmin_works(c):
     wanted = sorted(2 * ids([sent, *others]))
     seen, came = consumer.wait(lambda seen: sorted(ids(seen)) == wanted, PATIENCE)
     check(came, f"after the reset {len(seen)} messages had come, 16 were expected")
-    for client in (consumer, producer):  # they would make the topic again by asking for it
+    for client in (consumer, producer):  # the consumer would make its group again
         client.stop()
 
     check("success" in mqadmin("deleteSubGroup", *cluster, "-g", group), "deleteSubGroup")

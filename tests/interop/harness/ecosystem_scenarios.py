@@ -19,7 +19,13 @@ from server import ACL, write_config
 SECRET, CLUSTER = "a secret of the tools", ("-c", "DefaultCluster")
 USERS = {
     "admin": {"secret": SECRET, "admin": True, "sub": ["*"], "groups": ["*"]},
-    "app": {"secret": SECRET, "pub": ["t", "RMQ_SYS_TRACE_TOPIC"], "sub": ["t"], "groups": ["pulls", "pops"]},
+    "app": {
+        "secret": SECRET,
+        "pub": ["t", "RMQ_SYS_TRACE_TOPIC"],
+        "sub": ["t"],
+        "groups": ["pulls", "pops"],
+        "create": True,  # for the topic of the traces
+    },
 }
 BODIES = [f"m{number}" for number in range(8)]
 

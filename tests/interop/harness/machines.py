@@ -22,7 +22,7 @@ from small_disks import on_own_disk
 
 APPLICATION = {"access_key": "application", "secret": "the application's secret"}
 USERS = {
-    "anonymous": {"admin": True, "pub": ["old"], "sub": ["old"], "groups": ["looks"]},  # the test itself
+    "anonymous": {"admin": True, "pub": ["old"], "sub": ["old"], "groups": ["looks"], "create": True},  # this test
     "users": {
         "fulmar": {"secret": "of the cluster itself", "service": True},
         APPLICATION["access_key"]: {"secret": APPLICATION["secret"], "pub": ["t-*"], "sub": ["t-*"], "groups": ["g-*"]},

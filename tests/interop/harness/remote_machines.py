@@ -55,9 +55,11 @@ class RemoteCluster(server.Cluster):
 
     endpoint, endpoints, relay = PROXY, (PROXY,), None
 
-    def __init__(self, roles, binaries, directory, has_own_world):
+    def __init__(self, roles, binaries, directory, has_own_world, previous=None):
         self.roles, self.binaries, self.directory, self.has_own_world = roles, binaries, directory, has_own_world
-        self.machines, self.processes = [], []
+        self.machines, self.processes, self.first_programs = [], [], previous or binaries
+        self.environment = {}
+        self.sign_in = []  # options of fulmarctl
         self.proxy = launcher.Process("haproxy", directory / "haproxy.log")
         directory.mkdir(parents=True)
 
@@ -102,7 +104,9 @@ class RemoteCluster(server.Cluster):
         addresses = ["--listen", f"{machine.host}:{PORTS[role]}", "--metrics", f"{machine.host}:{METRICS_PORTS[role]}"]
         flags = [f"--http.listen={machine.host}:9481", f"--registry.classic_address={PROXY}", "--config", config]
         process = self.fulmar(role, [*addresses, *flags, *self.lists()], PORTS[role], f"{role}-{machine.number}")
-        process.host, process.command = machine.host, [*machine.enter, *process.command]
+        process.host, process.enter = machine.host, machine.enter
+        process.use(self.first_programs)
+        process.environment = {} if server.is_older(self.first_programs) else {"FULMAR_SECURITY_OPEN": "true"}
         machine.processes.append(process)
         self.processes.append(process)
 
@@ -114,7 +118,7 @@ class RemoteCluster(server.Cluster):
         health.wait("127.0.0.1", PORTS["registry"], deadline, self.proxy.is_alive, "ready")
 
     def is_well(self):
-        return launcher.run_ctl(self.binaries, self.endpoint, "cluster", "status").returncode == 0
+        return launcher.run_ctl(self.binaries, self.endpoint, *self.sign_in, "cluster", "status").returncode == 0
 
     def clients_of(self, machine):
         """A line for each connection from the network of the clients."""

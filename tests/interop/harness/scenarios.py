@@ -485,9 +485,9 @@ def documented_snippet_runs(c):
     check("sent " in done.stdout and "received " in done.stdout and "hello from" in done.stdout, f"it printed {done.stdout!r}")
 
 
-@scenario(languages=TLS_BY_DEFAULT)
+@scenario(languages=TLS_BY_DEFAULT, gateway=True, routes=True, gate=("gateway go",))
 def speaks_tls_by_default(c):
-    """Clients whose default is TLS work untouched on the same port."""
+    """Clients whose default is TLS work untouched on the same port, also with a registry and a broker that have no certificate and no TLS settings."""
     agent = c.own_agent(tls=True)
     check(agent.hello["tls"], "the agent was not started with TLS")
     topic, group, push_group = c.topic(), c.group(), c.group()

@@ -2,11 +2,14 @@
 
 Everything that knows the command line or a configuration key of Fulmar is in this file.
 """
+import contextlib
+import functools
 import json
 import os
 import pathlib
 import subprocess
 import time
+import urllib.request
 
 import faults
 import health
@@ -29,6 +32,7 @@ class Process(launcher.Process):
         self.gid = None  # in a world of its own: what tells its packets apart; its disk is small then, too
         self.wanted = False  # nobody has ended it
         self.number = None  # of a peer: its id
+        self.enter = []  # the command that runs it in the network of another machine
         self.common_environment = {}  # of its cluster
         self.environment = {}  # from its next start on
 
@@ -67,7 +71,16 @@ class Process(launcher.Process):
 
     def start(self):
         self.wanted = True
-        self.spawn(self.command, {"FULMAR_CONSOLE_LISTEN": "none", **self.common_environment, **self.environment}, group=self.gid)  # older versions would refuse the key in a file
+        self.spawn([*self.enter, *self.command], {"FULMAR_CONSOLE_LISTEN": "none", **self.common_environment, **self.environment}, group=self.gid)  # older versions would refuse the key in a file
+
+    def wait_ready(self, metrics):
+        """Asks at this address of its metrics, which also works for a server that takes only TLS."""
+        deadline = time.monotonic() + START_SECONDS
+        while self.is_alive() and time.monotonic() < deadline:
+            with contextlib.suppress(OSError), urllib.request.urlopen(f"http://{metrics}/readyz", timeout=START_SECONDS):
+                return
+            time.sleep(0.05)
+        raise self.error("it did not get ready")
 
     def kill(self):
         self.wanted = False
@@ -93,6 +106,7 @@ class Cluster:
         self.environment = {}  # of all its servers and offline commands, from their next start on
         self.binaries, self.directory, self.python, self.relay, self.has_own_world = binaries, directory, python, None, has_own_world
         directory.mkdir(parents=True)
+        self.is_older = is_older(previous or binaries)
         self.knows_users = mode not in ("standalone", "peers")
         self.is_direct = mode in ("split", "replicas-direct")
         self.processes = standalone(self) if mode == "standalone" else peers(self) if mode == "peers" else split(self, mode)
@@ -161,6 +175,13 @@ class Cluster:
         """Runs a command of `fulmar` that needs no server."""
         return subprocess.run([self.binaries / "fulmar", *map(str, arguments)], capture_output=True, text=True, timeout=120, check=False,
                               env=os.environ | self.environment)
+
+    def secure(self, name, *machines):
+        """Runs `fulmar secure`, and returns the folder that it has made."""
+        done = self.offline("secure", self.directory / name, *machines)
+        if done.returncode != 0:
+            raise RuntimeError(f"fulmar secure: {done.stderr}")
+        return self.directory / name
 
     def listen_for_http(self):
         """From their next start on, the standalone server or the registries have a port for messages over HTTP. Returns them by these addresses."""
@@ -234,6 +255,13 @@ class Cluster:
                      "--from", "earliest", *(["--retry-delays", retry_delays] if retry_delays else []), *(["--channels", channels] if channels else []))
 
 
+@functools.cache
+def is_older(binaries):
+    """Whether these are the programs of 0.4.0 or earlier. They refuse `security.open` and the right `create`, and let clients bring a deleted topic back."""
+    check = [binaries / "fulmar", "config", "--check", "--security.open=true"]
+    return subprocess.run(check, capture_output=True, check=False).returncode != 0
+
+
 def write_identity(directory):
     """A new certificate for this machine, which is its own authority. Returns its file and that of its key."""
     certificate, key = directory / "tls.crt", directory / "tls.key"
@@ -242,19 +270,24 @@ def write_identity(directory):
     return certificate, key
 
 
+def as_admin(folder):
+    """The options of fulmarctl for servers that were secured with this folder."""
+    return ["--tls", "--ca", folder / "ca.crt", "--access-key", "admin", "--secret-file", folder / "admin.secret"]
+
+
 def write_config(path, values):
     """JSON is YAML."""
     path.write_text(json.dumps(values, indent=2) + "\n")
     return path
 
 
-SERVER_CONFIG = {"server": {"tls": {"mode": "both"}}}  # as standalone has it by default
 # Of the three services, which sign what they ask of each other. Clients without credentials may do what they want there, so that they share the
 # servers with signed ones.
 SIGNER = {"access_key": "signer", "secret": "the-signer's secret"}
 ACL = {"users": {"fulmar": {"secret": "of the cluster itself", "service": True},
                  SIGNER["access_key"]: {"secret": SIGNER["secret"], "pub": ["t-signed-*"], "sub": ["t-signed-*"], "groups": ["g-signed-*"]}},
        "anonymous": {"pub": ["*"], "sub": ["*"], "groups": ["*"], "admin": True}}
+CREATING_ACL = ACL | {"anonymous": ACL["anonymous"] | {"create": True}}
 # Small segments: several clusters start side by side, and each fills its spare segment with zeros first.
 MAX_CHECKS = 3  # of a half message; then it is parked
 BROKER_CONFIG = {"receive": {"min_invisible_duration": MIN_INVISIBLE, "auto_renew_duration": f"{AUTO_RENEW_SECONDS}s"},
@@ -295,13 +328,14 @@ def split(cluster, mode):
     passed = "broker" if cluster.is_direct else "registry"
     advertised = listen | {passed: [cluster.passing(address) if count == 1 else address for address in listen[passed]]}
     cluster.endpoint, cluster.endpoints = advertised["registry"][0], advertised["registry"]
+    tls = {"server": {"tls": {"mode": "both"}}} if cluster.is_older else {}  # Today's servers have that by default.
     configs = {
         "offset": {"offset": OFFSET_CONFIG | {"replicas": replicas["offset"]}},
-        "broker": SERVER_CONFIG | {"broker": cluster.broker_config | {"registries": listen["registry"], "offset_endpoints": listen["offset"],
-                                                                      "replicas": replicas["broker"]}},
-        "registry": SERVER_CONFIG | {"registry": {"route_mode": "direct" if cluster.is_direct else "gateway", "offset_endpoints": listen["offset"]}},
+        "broker": tls | {"broker": cluster.broker_config | {"registries": listen["registry"], "offset_endpoints": listen["offset"],
+                                                            "replicas": replicas["broker"]}},
+        "registry": tls | {"registry": {"route_mode": "direct" if cluster.is_direct else "gateway", "offset_endpoints": listen["offset"]}},
     }
-    security = {"security": {"acl": str(write_config(cluster.directory / "acl.yaml", ACL))}}
+    security = {"security": {"acl": str(write_config(cluster.directory / "acl.yaml", ACL if cluster.is_older else CREATING_ACL))}}
     processes = []
     for role, values in configs.items():
         for number, address in enumerate(listen[role]):

@@ -3,6 +3,7 @@
 import base64
 import contextlib
 
+import server
 from context import check
 
 from . import steps
@@ -116,8 +117,19 @@ def undelete_group(team):
             team.command("group", "purge", team.group, "--id", one["id"])
 
 
+def create_again(team, topic):
+    """Its producer goes on sending, but only older servers take that as a reason to create the topic."""
+    team.traffic.burst(24, topic)
+    if server.is_older(team.site.cluster.binaries):
+        return
+    check(team.site.run("topic", "describe", topic).returncode != 0, "a client has brought the deleted topic back")
+    team.command("topic", "create", topic, "--type", team.topic_type or "normal")
+    steps.restart_producer(team)
+    team.traffic.burst(24, topic)
+
+
 def undelete_topic(team):
-    """The producer creates the topic again. That of an ordered team stops, because a merge cannot keep the order."""
+    """Somebody creates the topic again for its producer. That of an ordered team stops, because a merge cannot keep the order."""
     topic = team.random.choice(sorted(team.reads))
     with by_mistake(team):
         if team.is_ordered:
@@ -126,7 +138,7 @@ def undelete_topic(team):
         team.command("topic", "delete", topic, "--force")
         its_id = newest_deleted(team, "topic", topic)
         if not team.is_ordered:
-            team.traffic.burst(24, topic)
+            create_again(team, topic)
         team.command("topic", "undelete", topic, "--id", its_id, "--replace")
         if any(one["name"] == topic and not one.get("keptUntil") for one in team.command("topic", "deleted")[0]):
             merged = team.site.run("topic", "merge", topic, "--force")
