@@ -2,7 +2,7 @@
 fulmar_library(fulmar_admin_edge COLD
   SRCS admin_convert.cc admin_handler.cc admin_local_handler.cc admin_remote_client.cc cluster_survey.cc lookup_convert.cc message_rights.cc protocol_admin_handler.cc
        leader_transfer.cc remedy_convert.cc replica_admin_convert.cc subscription_handler.cc survey_merge.cc transaction_convert.cc
-       dead_letter_client.cc dead_letter_convert.cc dead_letter_handler.cc dead_letter_run_convert.cc
+       dead_letter_client.cc dead_letter_convert.cc dead_letter_handler.cc dead_letter_run_convert.cc team.cc team_guard.cc
   DEPS fulmar_problems fulmar_registry fulmar_broker fulmar_v2_edge fulmar_grpc_server fulmar_protos)
 
 # What is wrong with a cluster, and its definitions as a file; fulmarctl links it, too.

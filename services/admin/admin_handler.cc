@@ -1,6 +1,7 @@
 #include "services/admin/admin_handler.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -84,6 +85,13 @@ auto DenyAfterShard(common::UnaryCall* reply, absl::Status not_found) {
   return [reply, not_found = std::move(not_found)](const auto& description) {
     Fail(reply, description.ok() || absl::IsNotFound(description.status()) ? not_found : description.status());
   };
+}
+
+absl::Status CheckReadsAllTopics(const Team& team, const admin::v1::DescribeGroupResponse& group) {
+  if (!group.missing_shards().empty())
+    return absl::UnavailableError(absl::StrCat("shard '", group.missing_shards(0), "' is not there now, so not all topics of the group are known; name one"));
+  for (const admin::v1::GroupQueueState& queue : group.queues()) FULMAR_RETURN_IF_ERROR(team.CheckReadsTopic(queue.topic()));
+  return absl::OkStatus();
 }
 
 bool SameSettings(const index::TopicDefinition& a, const index::TopicDefinition& b) {
@@ -209,7 +217,7 @@ void AdminHandler::ChangeInOrder(common::UnaryCall* reply, const admin::v1::Upda
   const bool is_checked = !request.force() && index::SpreadsKeysAnew(now, wanted);
   if (!is_checked && !is_placed_anew) return ChangeTopic(reply, std::move(wanted), response);
   view_.DescribeTopic(now.name, [=, this](const absl::StatusOr<admin::v1::DescribeTopicResponse>& state) mutable {
-    absl::Status kept = broker::CheckKeysKeepTheirOrder(wanted.name, state.ok() ? state->behind_in_order() : "");
+    absl::Status kept = broker::CheckKeysKeepTheirOrder(wanted.name, state.ok() ? ShownGroup(reply->context().caller(), state->behind_in_order()) : "");
     if (const absl::Status whole = CheckWhole(state); kept.ok() && !whole.ok() && wanted.has_ordered_listeners) {
       kept = errors::PreconditionFailed(absl::StrCat("topic '", wanted.name, "' has ordered listeners, and their backlog is not known: ", whole.message(),
                                                      ". Ask a registry while all shards serve, or use `fulmarctl topic update --force`"));
@@ -245,7 +253,8 @@ void AdminHandler::Redefine(common::UnaryCall* reply, const admin::v1::UpdateTop
       return reply->Finish(ToGrpc(absl::InvalidArgumentError(absl::StrCat("topic '", now.name, "' has had messages, so ", what, " cannot change; make another topic"))));
     }
     if (wanted.type != now.type) return update();
-    if (absl::Status kept = broker::CheckKeysKeepTheirOrder(now.name, state->behind_in_order()); !kept.ok() && !force) return Fail(reply, kept);
+    const std::string behind = ShownGroup(reply->context().caller(), state->behind_in_order());
+    if (absl::Status kept = broker::CheckKeysKeepTheirOrder(now.name, behind); !kept.ok() && !force) return Fail(reply, kept);
     // The store lets the queues of message groups grow with a change of the type only.
     index::TopicDefinition between = now;
     between.type = index::TopicType::kNormal;
@@ -363,7 +372,15 @@ void AdminHandler::DescribeGroup(common::UnaryCall* reply, const admin::v1::Desc
 
 void AdminHandler::ResetGroupOffset(common::UnaryCall* reply, const admin::v1::ResetGroupOffsetRequest* request, admin::v1::ResetGroupOffsetResponse* response) {
   if (absl::StatusOr<broker::ResetOffset> reset = ResetFrom(*request); !reset.ok()) return Fail(reply, reset.status());
-  view_.ResetGroupOffset(*request, Answer(reply, response, [](auto done, auto* out) { *out = std::move(done); }));
+  const auto reset = [this, reply, request, response] {
+    view_.ResetGroupOffset(*request, Answer(reply, response, [](auto done, auto* out) { *out = std::move(done); }));
+  };
+  const std::optional<Team> team = Team::OfChanger(reply->context().caller());
+  if (!team || !request->topic().empty()) return reset();
+  view_.DescribeGroup(request->group(), [reply, team, reset](const absl::StatusOr<admin::v1::DescribeGroupResponse>& group) {
+    const absl::Status allowed = group.ok() ? CheckReadsAllTopics(*team, *group) : group.status();
+    allowed.ok() ? reset() : Fail(reply, allowed);
+  });
 }
 
 void AdminHandler::SettleDeliveries(common::UnaryCall* reply, const admin::v1::SettleDeliveriesRequest* request, admin::v1::SettleDeliveriesResponse* response) {

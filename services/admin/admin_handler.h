@@ -6,6 +6,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "fulmar/admin/v1/admin.pb.h"
+#include "services/admin/team_guard.h"
 #include "services/common/grpc/rpc_service.h"
 #include "services/common/system/clock.h"
 #include "services/common/threads/executor.h"
@@ -58,6 +59,7 @@ class AdminView {
 // fulmar.admin.v1, at every server. Borrows both; they outlive it.
 class AdminHandler final : public common::RpcService {
  public:
+  using Guard = TeamGuard;
   // `set_log_level` takes a level's name and returns the previous one; InvalidArgument names the levels there are.
   using SetLogLevelFn = absl::AnyInvocable<absl::StatusOr<std::string>(std::string_view)>;
   // Has the process end in good order; `done` just before it does. FailedPrecondition: `node` is another one.

@@ -100,9 +100,11 @@ void AdminHandler::Redrive(AdminView::Retrying how, common::UnaryCall* reply,
     valid.Update(absl::InvalidArgumentError(absl::StrCat(
         "topic '", request->to(), "' cannot take these dead letters; `dlq retry` gives them back to their group")));
   }
-  if (valid.ok()) {
-    valid = request->forwards() ? reply->context().caller().CheckService("ForwardRetry")
-                                : reply->context().caller().CheckConsume(marks.name, letters);
+  const security::Caller& caller = reply->context().caller();
+  if (valid.ok() && request->forwards()) {
+    valid = caller.CheckService("ForwardRetry");
+  } else if (valid.ok() && !Team::OfChanger(caller)) {  // The guard has checked that a team's letters are its own.
+    valid = caller.CheckConsume(marks.name, letters);
   }
   if (!valid.ok()) return EndRetryCall(reply, valid);
   const auto redrive = [this, how, reply, request, response](const absl::Status& ready) {

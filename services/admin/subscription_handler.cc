@@ -213,6 +213,19 @@ void ListSubscriptionsAfter(index::DefinitionStore& store, index::SubscriptionId
   store.ListSubscriptions({.after = std::move(after)}, std::move(add));
 }
 
+// The next page has the name of the last row's group. So a page ends with a row of the team, and is empty only at the
+// end of the list.
+void ListOfTeam(index::DefinitionStore& store, const Team& team, index::SubscriptionPage page,
+                index::Done<std::vector<SubscriptionDefinition>> done) {
+  auto narrow = [&store, team, page, done = std::move(done)](SubscriptionRows rows) mutable {
+    if (!rows.ok() || rows->empty()) return std::move(done)(std::move(rows));
+    page.after = rows->back().id();
+    std::erase_if(*rows, [&team](const SubscriptionDefinition& row) { return !team.HasGroup(row.group); });
+    rows->empty() ? ListOfTeam(store, team, std::move(page), std::move(done)) : std::move(done)(std::move(rows));
+  };
+  store.ListSubscriptions(page, std::move(narrow));
+}
+
 }  // namespace
 
 void ListAllSubscriptions(index::DefinitionStore& definitions, index::Done<v1::ListSubscriptionsResponse> done) {
@@ -305,13 +318,15 @@ void AdminHandler::ListSubscriptions(common::UnaryCall* reply, const v1::ListSub
                                      v1::ListSubscriptionsResponse* response) {
   const absl::StatusOr<index::SubscriptionPage> page = PageAskedFor(*request);
   if (EndsWithError(reply, page.status())) return;
-  definitions_.ListSubscriptions(*page, [this, reply, request, response](const SubscriptionRows& rows) {
+  const auto answer = [this, reply, request, response](const SubscriptionRows& rows) {
     if (EndsWithError(reply, rows.status())) return;
     request->deleted() ? AddDeleted(*rows, request->topic(), clock_.Now(), *response)
                        : AddLive(*rows, request->topic(), *response);
     if (!rows->empty()) response->set_next_page(absl::StrCat(rows->back().topic_id, ":", rows->back().group));
     reply->Finish(grpc::Status::OK);
-  });
+  };
+  const std::optional<Team> team = Team::OfViewer(reply->context().caller());
+  team ? ListOfTeam(definitions_, *team, *page, answer) : definitions_.ListSubscriptions(*page, answer);
 }
 
 }  // namespace fulmar::admin

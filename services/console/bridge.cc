@@ -129,7 +129,7 @@ void Bridge::Serve(const http1::ExchangePtr& exchange, const http1::Visitor& vis
         absl::UnimplementedError(absl::StrCat("there is no method ", path, "; see docs/http-api.md")), 404));
   }
   const bool is_get = exchange->head().method == "GET";
-  const bool only_reads = *need == security::Need::kView || TakesGet(path);
+  const bool only_reads = *need == security::Need::kView || *need == security::Need::kViewOwn || TakesGet(path);
   const Call call{exchange, visitor, method, MediaTypeOf(exchange->head()), only_reads};
   // A form on another site can send neither of these types.
   if (call.media_type != kJson && call.media_type != kProto) {

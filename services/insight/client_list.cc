@@ -76,6 +76,15 @@ void ClientList::Add(const std::string& shard, const broker::Holding& holding) {
   Add(client);
 }
 
+void ClientList::KeepConsumersOf(const admin::Team& team) {
+  for (auto& [id, client] : by_id_) {
+    admin::KeepOnly(client.mutable_memberships(), [&team](const auto& one) { return team.HasGroup(one.group()); });
+    admin::KeepOnly(client.mutable_sends_to(), [&team](const std::string& topic) { return team.HasTopic(topic); });
+    client.clear_producer_groups();
+  }
+  std::erase_if(by_id_, [](const auto& entry) { return entry.second.memberships().empty(); });
+}
+
 v1::ListClientsResponse ClientList::Page(const v1::ListClientsRequest& request) && {
   constexpr uint32_t kUsual = 100, kMost = 1000;
   const auto max = static_cast<int>(request.max() == 0 ? kUsual : std::min(request.max(), kMost));

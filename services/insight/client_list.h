@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "services/admin/team.h"
 #include "services/broker/api/shard.h"
 #include "services/insight/reports.h"
 
@@ -20,6 +21,8 @@ class ClientList {
  public:
   void Add(const v1::Client& client);
   void Add(const std::string& shard, const broker::Holding& holding);
+  // Leaves the members of the team's groups, without what else they do.
+  void KeepConsumersOf(const admin::Team& team);
   v1::ListClientsResponse Page(const v1::ListClientsRequest& request) &&;
 
  private:

@@ -1,7 +1,9 @@
 #include "services/insight/insight_handler.h"
 
 #include <algorithm>
+#include <limits>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -18,6 +20,7 @@
 #include "services/admin/transaction_convert.h"
 #include "services/common/security/audit_trail.h"
 #include "services/common/security/issuer_keys.h"
+#include "services/common/security/rights_text.h"
 #include "services/insight/client_list.h"
 #include "services/insight/findings.h"
 #include "services/insight/history.h"
@@ -31,7 +34,18 @@ namespace {
 
 // A summary is kept in proportion to what it costs, so a small cluster always shows fresh figures.
 constexpr absl::Duration kKeptPerRow = absl::Microseconds(500), kLongestKept = absl::Seconds(5);
-constexpr int kMaxReadings = 1000, kMostTroubledNames = 10;
+constexpr int kMaxReadings = 1000, kMostTroubledNames = 10, kMostParkedOfShard = 1000;
+
+std::optional<admin::Team> TeamOf(common::UnaryCall* call) { return admin::Team::OfViewer(call->context().caller()); }
+
+// The status counts the parked transactions of all teams together. This returns one that has only those of `team`.
+v1::GetClusterStatusResponse ParkedOf(const admin::Team& team, const Reports& reports) {
+  const auto is_own = [&team](const v1::Transaction& one) { return team.HasTopic(one.topic()); };
+  v1::GetClusterStatusResponse status;
+  for (const v1::ShardReport& report : reports.answers)
+    status.add_shards()->set_parked_transactions(std::ranges::count_if(report.transactions().transactions(), is_own));
+  return status;
+}
 
 void FinishHealth(common::UnaryCall* call, v1::GetHealthResponse& health) {
   SortAndFold(*health.mutable_problems());
@@ -64,9 +78,7 @@ v1::GetAccessResponse::User UserProto(const security::User& user) {
   for (const std::string& pattern : security::WithDenials(rights.pub, rights.deny.pub)) out.add_pub(pattern);
   for (const std::string& pattern : security::WithDenials(rights.sub, rights.deny.sub)) out.add_sub(pattern);
   for (const std::string& pattern : security::WithDenials(rights.groups, rights.deny.groups)) out.add_groups(pattern);
-  if (rights.view) out.add_rights("view");
-  if (rights.admin) out.add_rights("admin");
-  if (rights.service) out.add_rights("service");
+  for (const std::string& right : security::OtherRights(rights)) out.add_rights(right);
   if (user.quota != nullptr) {
     out.mutable_quota()->set_messages(user.quota->messages);
     out.mutable_quota()->set_bytes(user.quota->bytes);
@@ -130,14 +142,30 @@ InsightHandler::InsightHandler(Env env) : RpcService("fulmar.admin.v1.InsightSer
 void InsightHandler::GetHealth(Call* call, const v1::GetHealthRequest*, v1::GetHealthResponse* response) {
   env_.survey.AskAll([this, call, response](absl::StatusOr<v1::GetClusterStatusResponse> status) {
     if (Refused(call, status.status())) return;
-    for (const admin::Problem& problem : admin::ProblemsOf(*status)) *response->add_problems() = FindingOf(problem);
+    // Of the servers, a team learns only what stops its messages.
+    const std::optional<admin::Team> team = TeamOf(call);
+    for (const admin::Problem& problem : admin::ProblemsOf(*status)) {
+      if (!team || problem.severity == admin::Severity::kDown) *response->add_problems() = FindingOf(problem);
+    }
+    const bool asks_for_parked = team && std::ranges::any_of(status->shards(), &v1::ShardStatus::parked_transactions);
+    if (team) admin::NarrowStatus(*team, *status);
     // While a part is down, further questions would only wait for it.
     const bool is_down = !response->problems().empty() && response->problems(0).severity() == v1::Finding::DOWN;
     AddParkedTransactions(*status, *response->mutable_problems());
     AddOverdueBacklogs(*status, *response->mutable_problems());
     *response->mutable_status() = *std::move(status);
     if (is_down) return FinishHealth(call, *response);
-    WithSummary([this, call, response](const absl::StatusOr<Summary>& now) { LookAtMessages(call, now, response); });
+    const auto go_on = [this, call, response] {
+      WithSummary(call, [=, this](const absl::StatusOr<Summary>& now) { LookAtMessages(call, now, response); });
+    };
+    if (!asks_for_parked) return go_on();
+    v1::ShardQuestion question;
+    question.mutable_transactions()->set_parked_only(true);
+    question.mutable_transactions()->set_max(kMostParkedOfShard);
+    env_.shards.Ask(question, [team, response, go_on](const absl::StatusOr<Reports>& reports) {
+      if (reports.ok()) AddParkedTransactions(ParkedOf(*team, *reports), *response->mutable_problems());
+      go_on();
+    });
   });
 }
 
@@ -181,14 +209,14 @@ void InsightHandler::LookAtArchives(Call* call, std::vector<std::string> groups,
 }
 
 void InsightHandler::RankTopics(Call* call, const v1::RankRequest* request, v1::RankTopicsResponse* response) {
-  WithSummary([call, request, response](const absl::StatusOr<Summary>& summary) {
+  WithSummary(call, [call, request, response](const absl::StatusOr<Summary>& summary) {
     if (summary.ok()) *response = TopicsPage(*summary, *request);
     call->Finish(ToGrpc(summary.status()));
   });
 }
 
 void InsightHandler::RankGroups(Call* call, const v1::RankRequest* request, v1::RankGroupsResponse* response) {
-  WithSummary([this, call, request, response](const absl::StatusOr<Summary>& summary) {
+  WithSummary(call, [this, call, request, response](const absl::StatusOr<Summary>& summary) {
     if (Refused(call, summary.status())) return;
     *response = GroupsPage(*summary, *request);
     auto& groups = *response->mutable_groups();
@@ -243,8 +271,13 @@ void InsightHandler::GetHistory(Call* call, const v1::GetHistoryRequest* request
     return call->Finish(ToGrpc(absl::InvalidArgumentError("the name of the topic or group is empty")));
   v1::ShardQuestion question;
   *question.mutable_history() = *request;
-  AnswerFromReports(call, question, response->mutable_missing(),
-                    [response](Reports& reports) { *response->mutable_history() = SumOfHistories(reports.answers); });
+  AnswerFromReports(call, question, response->mutable_missing(), [call, request, response](Reports& reports) {
+    v1::History& history = *response->mutable_history() = SumOfHistories(reports.answers);
+    if (request->has_group() || !TeamOf(call)) return;
+    // These two are sums over the groups of all teams.
+    std::ranges::fill(*history.mutable_done_rate(), std::numeric_limits<float>::quiet_NaN());
+    std::ranges::fill(*history.mutable_lag(), std::numeric_limits<float>::quiet_NaN());
+  });
 }
 
 void InsightHandler::PreviewReset(Call* call, const v1::ResetGroupOffsetRequest* request,
@@ -287,12 +320,15 @@ void InsightHandler::ListDeliveries(Call* call, const v1::ListDeliveriesRequest*
 void InsightHandler::ListClients(Call* call, const v1::ListClientsRequest* request, v1::ListClientsResponse* response) {
   v1::ShardQuestion question;
   *question.mutable_clients() = *request;
-  AnswerFromReports(call, question, response->mutable_missing(), [request, response](Reports& reports) {
+  const std::optional<admin::Team> team = TeamOf(call);
+  if (team) question.mutable_clients()->set_max(std::numeric_limits<uint32_t>::max());  // Shards know no teams.
+  AnswerFromReports(call, question, response->mutable_missing(), [team, request, response](Reports& reports) {
     ClientList list;
     for (const v1::ShardReport& report : reports.answers) {
       for (const v1::Client& client : report.clients().clients()) list.Add(client);
       if (report.clients().more()) response->set_more(true);
     }
+    if (team) list.KeepConsumersOf(*team);
     response->MergeFrom(std::move(list).Page(*request));
   });
 }
@@ -357,11 +393,18 @@ void InsightHandler::GetDefinitionsFile(Call* call, const v1::GetDefinitionsFile
       if (Refused(call, groups.status())) return;
       v1::ListTopicsResponse all_topics;
       v1::ListGroupsResponse all_groups;
-      for (const index::TopicDefinition& topic : topics) *all_topics.add_topics() = admin::ToProto(topic);
-      for (const index::GroupDefinition& group : *groups) *all_groups.add_groups() = admin::ToProto(group);
+      const std::optional<admin::Team> team = TeamOf(call);
+      for (const index::TopicDefinition& topic : topics) {
+        if (!team || team->HasTopic(topic.name)) *all_topics.add_topics() = admin::ToProto(topic);
+      }
+      for (const index::GroupDefinition& group : *groups) {
+        if (!team || team->HasGroup(group.name)) *all_groups.add_groups() = admin::ToProto(group);
+      }
       response->set_yaml(admin::DefinitionsFile(std::move(all_topics), all_groups, request->without_shards()));
-      admin::ListAllSubscriptions(env_.definitions, [call, response](const auto& subscriptions) {
+      admin::ListAllSubscriptions(env_.definitions, [call, team, response](auto subscriptions) {
         if (Refused(call, subscriptions.status())) return;
+        admin::KeepOnly(subscriptions->mutable_subscriptions(),
+                        [&team](const v1::Subscription& one) { return !team || team->HasGroup(one.group()); });
         response->mutable_yaml()->append(admin::SubscriptionsSection(*subscriptions));
         call->Finish(grpc::Status::OK);
       });
@@ -425,7 +468,10 @@ void InsightHandler::FinishWithRefusals(Call* call, std::vector<v1::GroupFigures
   });
 }
 
-void InsightHandler::WithSummary(UseSummary use) {
+void InsightHandler::WithSummary(Call* call, UseSummary use) {
+  if (const std::optional<admin::Team> team = TeamOf(call)) {
+    use = [team, use](const absl::StatusOr<Summary>& whole) { whole.ok() ? use(PartOf(*team, *whole)) : use(whole); };
+  }
   env_.executor.Post([this, use = std::move(use)] {
     waiting_.push_back(use);
     if (summary_.ok()) return AnswerWaiting();

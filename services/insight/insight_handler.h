@@ -8,6 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "services/admin/cluster_survey.h"
+#include "services/admin/team_guard.h"
 #include "services/common/grpc/rpc_service.h"
 #include "services/common/security/access_control.h"
 #include "services/common/system/clock.h"
@@ -22,6 +23,7 @@ namespace fulmar::insight {
 // `executor`.
 class InsightHandler final : public common::RpcService {
  public:
+  using Guard = admin::TeamGuard;
   struct Env {
     ReportSource& shards;
     admin::ClusterSurvey& survey;
@@ -64,7 +66,8 @@ class InsightHandler final : public common::RpcService {
                          std::function<void(Reports&)> fill);
   // `groups` are a part of the response. Those that are refused get that as their first cause.
   void FinishWithRefusals(Call* call, std::vector<v1::GroupFigures*> groups);
-  void WithSummary(UseSummary use);
+  // A team gets only its own part.
+  void WithSummary(Call* call, UseSummary use);
   void RenewSummary();
   void KeepSummary(absl::StatusOr<Summary> summary);
   void AnswerWaiting();

@@ -88,7 +88,7 @@ constexpr Cause kParked{"parked_transactions", v1::Finding::DEGRADED,
                         "Commit them or roll them back: `fulmarctl transaction list --parked`."};
 constexpr Cause kOverdue{
     "overdue_transactions", v1::Finding::DEGRADED,
-    "Transactions stay open on {shard}, because no producer is there to ask. The oldest is the "
+    "Transactions stay open on {shard}, because no producer that may be asked is there. The oldest is the "
     "message {message} of {topic}, which {client} sent {seconds} s ago.",
     "If that producer has ended, start it again. Or decide with `fulmarctl transaction commit {message}` or "
     "`fulmarctl transaction rollback {message}`. `fulmarctl transaction list` shows the others."};

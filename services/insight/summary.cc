@@ -269,4 +269,30 @@ Summary Summarize(Reports& reports, absl::Time now, const std::vector<index::Top
   return summary;
 }
 
+Summary PartOf(const admin::Team& team, const Summary& whole) {
+  Summary part;
+  part.missing = whole.missing;
+  for (const v1::TopicFigures& topic : whole.topics) {
+    if (!team.HasTopic(topic.name())) continue;
+    v1::TopicFigures& own = *part.topics.Add() = topic;
+    own.clear_lag();
+    own.clear_unconsumed();
+    admin::KeepOnly(own.mutable_losses(),
+                    [&team](const v1::Loss& loss) { return loss.group().empty() || team.HasGroup(loss.group()); });
+  }
+  for (const v1::GroupFigures& group : whole.groups) {
+    if (!team.HasGroup(group.name())) continue;
+    *part.groups.Add() = group;
+    for (const v1::Reading& reading : group.readings()) {
+      if (v1::TopicFigures* const topic = FindRow(part.topics, reading.topic()))
+        topic->set_lag(std::max(topic->lag(), reading.backlog().lag()));
+    }
+  }
+  for (const v1::OverdueTransaction& overdue : whole.overdue) {
+    if (team.HasTopic(overdue.topic())) part.overdue.push_back(overdue);
+  }
+  AddTotals(part);
+  return part;
+}
+
 }  // namespace fulmar::insight

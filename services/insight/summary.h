@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "services/admin/team.h"
 #include "services/index/definitions.h"
 #include "services/insight/reports.h"
 
@@ -21,6 +22,8 @@ struct Summary {
 // Takes the figures out of `reports`. While shards are missing, `definitions` say which topics they hold; without them,
 // all topics count as incomplete.
 Summary Summarize(Reports& reports, absl::Time now, const std::vector<index::TopicDefinition>* definitions = nullptr);
+// The team's topics and groups, and their totals. Shards do not count delayed messages by topic, so these are left out.
+Summary PartOf(const admin::Team& team, const Summary& whole);
 
 }  // namespace fulmar::insight
 

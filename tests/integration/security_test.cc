@@ -105,9 +105,9 @@ bool IsEnough(const std::string& user, security::Need need) {
       {"producer", {Need::kPub, Need::kRoute}},
       {"reader", {Need::kRoute}},
       {"consumer", {Need::kRoute, Need::kGroup, Need::kConsume}},
-      {"viewer", {Need::kView}},
-      {"operator", {Need::kView, Need::kAdmin}},
-      {"fulmar", {Need::kPub, Need::kRoute, Need::kGroup, Need::kConsume, Need::kView, Need::kAdmin, Need::kService}},
+      {"viewer", {Need::kView, Need::kViewOwn}},
+      {"operator", {Need::kView, Need::kViewOwn, Need::kManage, Need::kAdmin}},
+      {"fulmar", {Need::kPub, Need::kRoute, Need::kGroup, Need::kConsume, Need::kView, Need::kViewOwn, Need::kManage, Need::kAdmin, Need::kService}},
   };
   return need == Need::kNothing || need == Need::kKnown || kAllowed.at(user).contains(need);
 }

@@ -4,7 +4,6 @@
 #include <iterator>
 #include <memory>
 #include <nlohmann/json.hpp>
-#include <random>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
@@ -13,6 +12,8 @@
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "services/common/security/acl.h"
+#include "services/common/security/secret.h"
+#include "services/common/security/rights_text.h"
 #include "services/common/security/tokens.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
@@ -39,10 +40,7 @@ std::string NameOf(const User& user) { return user.access_key.empty() ? "(anonym
 std::string PatternsText(const std::vector<std::string>& patterns) { return patterns.empty() ? "-" : absl::StrJoin(patterns, " "); }
 
 std::string OthersText(const User& user) {
-  std::vector<std::string> others;
-  if (user.rights.view) others.push_back("view");
-  if (user.rights.admin) others.push_back("admin");
-  if (user.rights.service) others.push_back("service");
+  std::vector<std::string> others = security::OtherRights(user.rights);
   if (user.quota != nullptr) others.push_back("quota");
   if (!user.enabled) others.push_back("SWITCHED OFF");
   return PatternsText(others);
@@ -60,7 +58,8 @@ std::string UsersText(const std::vector<std::vector<std::string>>& rows) { retur
 ordered_json UserJson(const User& user) {
   const security::Rights& rights = user.rights;
   return {{"accessKey", user.access_key}, {"enabled", user.enabled}, {"roles", user.roles}, {"pub", rights.pub}, {"sub", rights.sub}, {"groups", rights.groups},
-          {"view", rights.view}, {"admin", rights.admin}, {"service", rights.service},
+          {"view", rights.view}, {"admin", rights.admin}, {"service", rights.service}, {"create", rights.create},
+          {"manage", {{"topics", rights.manage.topics}, {"groups", rights.manage.groups}}},
           {"deny", {{"pub", rights.deny.pub}, {"sub", rights.deny.sub}, {"groups", rights.deny.groups}}}};
 }
 
@@ -96,8 +95,8 @@ absl::Status Show(const std::string& path, bool json) {
 }
 
 struct AskArguments {
-  std::string file, user, pub, sub, group, from;
-  bool admin = false;
+  std::string file, user, pub, sub, group, from, manage_topic, manage_group;
+  bool admin = false, create = false;
 };
 
 // Asks the file as a server would, but for the signature.
@@ -116,6 +115,9 @@ absl::Status Ask(const AskArguments& arguments, bool json) {
   if (!arguments.pub.empty() && !user->rights.MayPub(arguments.pub)) missing.push_back(absl::StrCat("pub on topic ", arguments.pub));
   if (!arguments.sub.empty() && !user->rights.MaySub(arguments.sub)) missing.push_back(absl::StrCat("sub on topic ", arguments.sub));
   if (!arguments.group.empty() && !user->rights.MayUse(arguments.group)) missing.push_back(absl::StrCat("group ", arguments.group));
+  if (!arguments.manage_topic.empty() && !user->rights.MayManageTopic(arguments.manage_topic)) missing.push_back(absl::StrCat("manage on topic ", arguments.manage_topic));
+  if (!arguments.manage_group.empty() && !user->rights.MayManageGroup(arguments.manage_group)) missing.push_back(absl::StrCat("manage on group ", arguments.manage_group));
+  if (arguments.create && !user->rights.create) missing.push_back("create");
   if (arguments.admin && !user->rights.admin) missing.push_back("admin");
   if (json) std::cout << ordered_json({{"user", arguments.user}, {"allowed", missing.empty()}, {"missing", missing}}).dump() << "\n";
   else if (missing.empty()) std::cout << "allowed\n";
@@ -173,20 +175,13 @@ absl::Status Explain(const ExplainArguments& arguments, bool json) {
 
 struct NewUserArguments {
   std::string name;
-  std::vector<std::string> pub, sub, groups, from;
-  bool view = false, admin = false, service = false;
+  std::vector<std::string> pub, sub, groups, from, managed_topics, managed_groups;
+  bool create = false, view = false, admin = false, service = false;
 };
-
-std::string MakeSecret() {
-  std::random_device chance;
-  std::string secret;
-  for (int i = 0; i < 5; ++i) absl::StrAppendFormat(&secret, "%08x", chance());
-  return secret;
-}
 
 // JSON is YAML, and quotes whatever needs it.
 absl::Status NewUser(const NewUserArguments& arguments, bool json) {
-  ordered_json user = {{"secret", MakeSecret()}};
+  ordered_json user = {{"secret", security::MakeSecret()}};
   const auto add = [&](const char* key, const std::vector<std::string>& values) {
     if (!values.empty()) user[key] = values;
   };
@@ -194,6 +189,9 @@ absl::Status NewUser(const NewUserArguments& arguments, bool json) {
   add("sub", arguments.sub);
   add("groups", arguments.groups);
   add("from", arguments.from);
+  if (!arguments.managed_topics.empty()) user["manage"]["topics"] = arguments.managed_topics;
+  if (!arguments.managed_groups.empty()) user["manage"]["groups"] = arguments.managed_groups;
+  if (arguments.create) user["create"] = true;
   if (arguments.view) user["view"] = true;
   if (arguments.admin) user["admin"] = true;
   if (arguments.service) user["service"] = true;
@@ -225,6 +223,9 @@ void AddAclCommands(CLI::App& app, Invocation& invocation) {
   ask->add_option("--sub", ask_arguments->sub, "Receive from this topic");
   ask->add_option("--group", ask_arguments->group, "Receive as this consumer group");
   ask->add_option("--from", ask_arguments->from, "Connect from this address");
+  ask->add_option("--manage-topic", ask_arguments->manage_topic, "Look after this topic");
+  ask->add_option("--manage-group", ask_arguments->manage_group, "Look after this consumer group");
+  ask->add_flag("--create", ask_arguments->create, "Create topics and groups by using their names");
   ask->add_flag("--admin", ask_arguments->admin, "Administer");
   ask->callback([&invocation, ask_arguments] {
     invocation.run = [&invocation, ask_arguments](Session&) { return Ask(*ask_arguments, invocation.json); };
@@ -245,6 +246,9 @@ void AddAclCommands(CLI::App& app, Invocation& invocation) {
   user->add_option("--sub", user_arguments->sub, "A topic that the user may receive from (may be repeated)")->expected(1)->take_all();
   user->add_option("--group", user_arguments->groups, "A consumer group that the user may join (may be repeated)")->expected(1)->take_all();
   user->add_option("--from", user_arguments->from, "A network that the user may connect from, such as 10.0.0.0/8 (may be repeated)")->expected(1)->take_all();
+  user->add_option("--manage-topic", user_arguments->managed_topics, "A topic that the user looks after (may be repeated)")->expected(1)->take_all();
+  user->add_option("--manage-group", user_arguments->managed_groups, "A consumer group that the user looks after, with its dead letters (may be repeated)")->expected(1)->take_all();
+  user->add_flag("--create", user_arguments->create, "The user creates the topics and groups that they may use, by using their names");
   user->add_flag("--view", user_arguments->view, "The user may look at topics, groups and the cluster, and change nothing");
   user->add_flag("--admin", user_arguments->admin, "The user is an administrator");
   user->add_flag("--service", user_arguments->service, "The user is for the servers of a cluster, which call each other with it");

@@ -6,6 +6,7 @@
 
 #include "absl/time/clock.h"
 #include "tools/fulmarctl/classic_readers.h"
+#include "tools/fulmarctl/readers.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -80,7 +81,10 @@ Backlogs Backlogs::OfTopic(Session& session, const std::string& topic) {
   backlogs.readings_.assign(answer->readings().begin(), answer->readings().end());
   backlogs.topic_ = answer->description().topic();
   backlogs.held_ = answer->description().held();
-  if (answer->readings().empty()) backlogs.without_reader_ = answer->figures().messages();
+  const int unnamed = answer->figures().groups() - answer->readings_size() - answer->untracked_groups_size();
+  if (unnamed > 0 && SeesOnlyOwnGroups(session)) backlogs.other_teams_groups_ = unnamed;
+  if (answer->readings().empty() && backlogs.other_teams_groups_ == 0)
+    backlogs.without_reader_ = answer->figures().messages();
   backlogs.is_whole_ = answer->missing().empty();
   for (admin::v1::Reading& reading : backlogs.readings_) {
     if (!reading.selects_channels()) continue;
@@ -150,6 +154,10 @@ void Backlogs::Warn(const std::string& fate) const {
   }
   if (backlogs > kNamed)
     std::cerr << "warning: " << backlogs - kNamed << " more backlogs had " << of_others << " messages together\n";
+  if (other_teams_groups_ > 0) {
+    std::cerr << "warning: " << other_teams_groups_ << " group(s) of other teams read topic " << topic_.name()
+              << ", and may not have consumed all of it\n";
+  }
   if (without_reader_ > 0)
     std::cerr << "warning: topic " << topic_.name() << " had " << without_reader_
               << " messages, and no group that tracks them" << fate << "\n";

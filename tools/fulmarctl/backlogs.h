@@ -37,6 +37,7 @@ class Backlogs {
   admin::v1::Topic topic_;
   admin::v1::Group group_;
   int64_t without_reader_ = 0, held_ = 0;  // These are in no lag.
+  int other_teams_groups_ = 0;
   bool is_whole_ = false;
 };
 

@@ -293,6 +293,11 @@ class SendAgain {
   }
 
   void WarnOfOtherGroups(const std::string& topic) {
+    if (SeesOnlyOwnGroups(session_)) {
+      std::cerr << "warning: every group of topic " << topic << " gets these messages, also those of other teams. `dlq retry " << arguments_.group
+                << "` reaches that group alone\n";
+      return;
+    }
     if (!readers_) readers_.emplace(AllReaders(session_));
     if (!readers_->ok()) {
       std::cerr << "warning: every group of topic " << topic << " gets these messages; they cannot be listed: " << readers_->status().message() << "\n";

@@ -131,10 +131,11 @@ std::string Text(const v1::GetHistoryResponse& answer) {
   const v1::History& history = answer.history();
   Rows rows;
   for (int i = 0; i < history.lag_size(); ++i) {
-    if (std::isnan(history.lag(i))) continue;
+    if (std::isnan(history.in_rate(i))) continue;
+    const bool has_groups = !std::isnan(history.lag(i));  // A team gets no sums over all groups of a topic.
     rows.push_back({TimeText(absl::FromUnixSeconds(history.first_second() + int64_t{i} * history.step_seconds())),
-                    Rate(true, history.in_rate(i)), Rate(true, history.done_rate(i)),
-                    absl::StrFormat("%.0f", history.lag(i))});
+                    Rate(true, history.in_rate(i)), Rate(has_groups, history.done_rate(i)),
+                    has_groups ? absl::StrFormat("%.0f", history.lag(i)) : "-"});
   }
   return Table({"TIME", "IN/S", "DONE/S", "LAG"}, rows);
 }

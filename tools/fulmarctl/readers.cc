@@ -5,6 +5,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/common/base/status.h"
+#include "tools/fulmarctl/insight_commands.h"
 
 namespace fulmar::ctl {
 namespace {
@@ -70,6 +72,20 @@ absl::StatusOr<std::vector<Reader>> AllReaders(Session& session) {
   return readers;
 }
 
+bool SeesOnlyOwnGroups(Session& session) {
+  const auto caller = CallInsight(session, &InsightStub::GetCaller, admin::v1::GetCallerRequest());
+  const auto shows_all = [](const std::string& right) { return right == "view" || right == "admin"; };
+  return caller.ok() && caller->has_user() && std::ranges::none_of(caller->user().rights(), shows_all);
+}
+
+absl::StatusOr<int> GroupsOfOtherTeams(Session& session, const std::string& topic) {
+  admin::v1::ExplainRequest request;
+  request.set_name(topic);
+  FULMAR_ASSIGN_OR_RETURN(const auto answer, CallInsight(session, &InsightStub::ExplainTopic, request));
+  if (!answer.missing().empty()) return absl::UnavailableError("not all shards have said which groups read it");
+  return answer.figures().groups() - answer.readings_size() - answer.untracked_groups_size();
+}
+
 absl::Status CheckTopicExists(Session& session, const std::string& topic) {
   admin::v1::DescribeTopicRequest request;
   request.set_name(topic);
@@ -119,7 +135,13 @@ absl::Status CheckTopicUnused(Session& session, const std::string& topic) {
     if (reader.clients.empty()) continue;
     return InUse(absl::StrCat("topic '", topic, "'"), absl::StrCat("group '", reader.group, "' with "), reader);
   }
-  return absl::OkStatus();
+  if (!SeesOnlyOwnGroups(session)) return absl::OkStatus();
+  const absl::StatusOr<int> others = GroupsOfOtherTeams(session, topic);
+  if (absl::IsNotFound(others.status()) || absl::IsPermissionDenied(others.status())) return others.status();
+  if (!others.ok()) return Unseen(others.status());
+  if (*others == 0) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat("topic '", topic, "' is read by ", *others, " group(s) of other teams; --force deletes it anyway"));
 }
 
 }  // namespace fulmar::ctl

@@ -25,6 +25,11 @@ absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group);
 // Asks for one group after the other.
 absl::StatusOr<std::vector<Reader>> AllReaders(Session& session);
 
+// Whether the user is a team's, with `manage` but without `view`. Then AllReaders() has only the team's groups.
+bool SeesOnlyOwnGroups(Session& session);
+// For such a user: how many groups of other teams read the team's own topic.
+absl::StatusOr<int> GroupsOfOtherTeams(Session& session, const std::string& topic);
+
 // Errors: NotFound, Unavailable.
 absl::Status CheckTopicExists(Session& session, const std::string& topic);
 

@@ -205,6 +205,10 @@ absl::Status ListUnread(Session& session, const admin::v1::ListSubscriptionsResp
   for (const Reader& reader : readers) {
     for (const std::string& topic : reader.topics) unread.erase(topic);
   }
+  for (const std::string& topic : SeesOnlyOwnGroups(session) ? unread : std::set<std::string>()) {
+    FULMAR_ASSIGN_OR_RETURN(const int others, GroupsOfOtherTeams(session, topic));
+    if (others > 0) unread.erase(topic);
+  }
   std::vector<std::vector<std::string>> rows;
   for (const std::string& name : unread) rows.push_back({name});
   std::cout << (json ? ordered_json(unread).dump() + "\n" : Table({"TOPIC THAT NOBODY READS"}, rows));

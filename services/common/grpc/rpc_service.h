@@ -76,17 +76,29 @@ class RpcService {
   const absl::flat_hash_map<std::string, Method>& methods() const { return methods_; }
 
  protected:
+  // A service can put a `Guard` of its own before all its unary methods.
+  struct Guard {
+    // An error ends the call before the method runs.
+    static grpc::Status Check(const CallContext& /*context*/, const google::protobuf::Message& /*request*/) { return {}; }
+    // Sees each response before it leaves, on the thread that finishes the call.
+    static void Narrow(const CallContext& /*context*/, google::protobuf::Message& /*response*/) {}
+  };
+
   // In the constructor.
   void AnswerOnEveryLoop() { answers_on_every_loop_ = true; }
   template <class Self, class Request, class Response>
   void AddUnary(const std::string& method, void (Self::*handler)(UnaryCall*, const Request*, Response*)) {
     methods_[method] = {.begin = [this, self = static_cast<Self*>(this), handler](ServerCall& call, std::string_view request) {
-      auto typed = std::make_unique<TypedUnaryCall<Request, Response>>(call);
+      auto typed = std::make_unique<TypedUnaryCall<Request, Response, typename Self::Guard>>(call);
       if (request.size() > kWorthWeighing && !call.MayParse(*Request::descriptor(), request)) return false;
       if (!typed->request.ParseFromArray(request.data(), static_cast<int>(request.size()))) return false;
       auto* const kept = typed.get();
       call.Keep(std::move(typed));
       Audit(call.context(), kept->request);
+      if (grpc::Status allowed = Self::Guard::Check(call.context(), kept->request); !allowed.ok()) {
+        kept->Finish(std::move(allowed));
+        return true;
+      }
       RunOrPost(answers_on_every_loop_ ? call.loop() : call.first_loop(), [self, handler, kept] { (self->*handler)(kept, &kept->request, &kept->response); });
       return true;
     }};
@@ -126,12 +138,16 @@ class RpcService {
   struct KeptRequest final : ServerCall::Kept {
     Request request;
   };
-  template <class Request, class Response_>
+  template <class Request, class Response_, class ItsGuard>
   struct TypedUnaryCall final : UnaryCall {
-    explicit TypedUnaryCall(ServerCall& call) : UnaryCall(call) {}
-    OutBytes Response() const override { return ToOutBytes(response); }
+    explicit TypedUnaryCall(ServerCall& call) : UnaryCall(call), seen(call.context()) {}
+    OutBytes Response() const override {
+      ItsGuard::Narrow(seen, response);
+      return ToOutBytes(response);
+    }
+    const CallContext& seen;
     Request request;
-    Response_ response;
+    mutable Response_ response;
   };
 
   void Audit(const CallContext& context, const google::protobuf::Message& request) const;

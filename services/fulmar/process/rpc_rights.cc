@@ -30,22 +30,23 @@ constexpr Row kRows[] = {
     {"fulmar.stream.v1.StreamService", Need::kConsume, "Consume"},
     {"fulmar.messages.v1.MessageService", Need::kKnown, "Send Receive Acknowledge ChangeInvisibleTime EndTransaction"},
     {"fulmar.ledger.v1.LedgerService", Need::kGroup, "Begin Complete Abandon Get"},
-    {"fulmar.admin.v1.AdminService", Need::kView,
+    {"fulmar.admin.v1.AdminService", Need::kViewOwn,
      "ListTopics DescribeTopic ListGroups DescribeGroup ListTransactions FindMessages TraceMessage GetClusterStatus "
-     "ListReplicas ListSubscriptions ListDeleted"},
+     "ListSubscriptions ListDeleted"},
+    {"fulmar.admin.v1.AdminService", Need::kView, "ListReplicas"},
+    {"fulmar.admin.v1.AdminService", Need::kManage,
+     "CreateTopic UpdateTopic DeleteTopic CreateGroup UpdateGroup DeleteGroup ResetGroupOffset CreateSubscription "
+     "DeleteSubscription SetSubscriptionFilters Undelete Purge SettleDeliveries RetryDeadLetters "
+     "PreviewRetryDeadLetters RedriveDeadLetters PreviewRedriveDeadLetters DismissDeadLetters"},
     {"fulmar.admin.v1.AdminService", Need::kAdmin,
-     "CreateTopic UpdateTopic DeleteTopic CreateGroup UpdateGroup DeleteGroup ResetGroupOffset ResolveTransaction "
-     "ChangeReplicas TransferLeader DrainShard DrainNode SetLogLevel CreateSubscription DeleteSubscription "
-     "SetSubscriptionFilters AcceptLoss Undelete Purge "
-     "FinalizeCluster ResumeRetention SettleDeliveries DisconnectClient"},
-    {"fulmar.admin.v1.InsightService", Need::kView,
+     "ResolveTransaction ChangeReplicas TransferLeader DrainShard DrainNode SetLogLevel AcceptLoss FinalizeCluster "
+     "ResumeRetention DisconnectClient"},
+    {"fulmar.admin.v1.InsightService", Need::kViewOwn,
      "GetHealth RankTopics RankGroups ExplainTopic ExplainGroup GetHistory PreviewReset SearchMessages SearchTraces "
      "SearchTransactions GetDefinitionsFile ListDeliveries ListClients ListChannels"},
     {"fulmar.admin.v1.InsightService", Need::kAdmin, "GetAccess"},
     {"fulmar.admin.v1.InsightService", Need::kKnown, "GetCaller"},
     {"fulmar.admin.v1.ShardReportService", Need::kService, "Report"},
-    {"fulmar.admin.v1.AdminService", Need::kAdmin,
-     "RetryDeadLetters PreviewRetryDeadLetters RedriveDeadLetters PreviewRedriveDeadLetters DismissDeadLetters"},
     {"fulmar.admin.v1.AdminService", Need::kService, "ForwardRetry"},
     {"apache.rocketmq.v2.Admin", Need::kAdmin,
      "ChangeLogLevel DescribeTopicStatus ListSubscription DescribeSubscription DeleteSubscription "
@@ -84,7 +85,11 @@ std::string_view Describe(Need need) {
     case Need::kConsume:
       return "`sub` on the topic and `groups` with the group; without a group in the request, with any";
     case Need::kView:
-      return "`admin` or `view`; with `view`, messages need `sub` on their topic";
+      return "`admin` or `view`";
+    case Need::kViewOwn:
+      return "`admin`, `view`, or `manage` for its own topics and groups; without `admin`, messages need `sub`";
+    case Need::kManage:
+      return "`admin`, or `manage` with the topic or group";
     case Need::kAdmin:
       return "`admin`";
     case Need::kService:
