@@ -47,6 +47,16 @@ nlohmann::json SignInsOf(const security::AccessControl& access) {
   return all;
 }
 
+// The patterns by which the page decides which changes it offers. Null: the user manages nothing.
+nlohmann::json TeamOf(const security::Rights& rights) {
+  if (rights.manage.empty()) return nullptr;
+  return {{"topics", rights.manage.topics},
+          {"groups", rights.manage.groups},
+          {"pub", rights.pub},
+          {"sub", rights.sub},
+          {"deny", {{"pub", rights.deny.pub}, {"sub", rights.deny.sub}, {"groups", rights.deny.groups}}}};
+}
+
 // The page fetches its tokens there.
 std::vector<std::string> OriginsOfSignIns(const security::AccessControl& access) {
   std::vector<std::string> origins;
@@ -130,6 +140,7 @@ http1::Response Console::SessionOf(const http1::RequestHead& head, const http1::
                        {"token", token},
                        {"mayView", rights.view || rights.admin},
                        {"mayAdminister", rights.admin},
+                       {"team", TeamOf(rights)},
                        {"maySend", !rights.pub.empty()},
                        {"readOnly", options_.read_only},
                        {"version", options_.version}});

@@ -28,6 +28,7 @@ MODULES = [
     "contents",
     "exports",
     "daily_work",
+    "team_pages",
     "clusters",
     "sign_in",
     "looks",

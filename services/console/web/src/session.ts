@@ -3,6 +3,15 @@ import { jsonOf } from "./answers";
 import { finishSignIn, forgetSignIn, type Issuer, tokenOfSignIn } from "./sign-in";
 import { t } from "./text";
 
+/** The patterns of a user with the right `manage`. */
+export interface Team {
+  topics: string[];
+  groups: string[];
+  pub: string[];
+  sub: string[];
+  deny: { pub: string[]; sub: string[]; groups: string[] };
+}
+
 /** The answer to POST /session. Before a login, it has only the first three fields. */
 export interface Session {
   hasUsers: boolean;
@@ -13,6 +22,7 @@ export interface Session {
   mayView?: boolean;
   mayAdminister?: boolean;
   maySend?: boolean;
+  team?: Team | null;
   readOnly?: boolean;
   version?: string;
   /** Not from the server: why a sign-in or a stored login has just failed. */

@@ -6,6 +6,7 @@ import { queries } from "../api";
 import { commandLine } from "../format";
 import { CopyIcon } from "../parts/layout";
 import { Failure, isUnanswered } from "../parts/states";
+import { type Need, refusalOf } from "../rights";
 import { useSession } from "../session";
 import { t } from "../text";
 
@@ -52,21 +53,16 @@ export function useCloseDialog() {
 interface ChangeProps extends ButtonProps {
   label: string;
   subject?: string;
-  needs?: "mayAdminister" | "maySend";
+  needs?: Need;
 }
 
 /** A button that opens its children in a dialog, or says why this user cannot make the change. */
 export function Change({ label, subject, needs = "mayAdminister", children, ...button }: ChangeProps) {
   const show = useContext(ShowDialog);
-  const session = useSession();
-  if (session.readOnly || !session[needs]) {
+  const refusal = refusalOf(useSession(), needs);
+  if (refusal) {
     return (
-      <Tooltip
-        label={session.readOnly ? t.readOnlyHint : t.lacksRight[needs]}
-        multiline
-        maw={280}
-        events={{ hover: true, focus: true, touch: true }}
-      >
+      <Tooltip label={refusal} multiline maw={280} events={{ hover: true, focus: true, touch: true }}>
         <Button {...button} data-disabled aria-disabled>
           {label}
         </Button>

@@ -112,7 +112,12 @@ function DeliverNowForm(selection: Selection) {
 export function DeliverNow({ size, ...selection }: Selection & Pick<ButtonProps, "size">) {
   const label = selection.state === Delivery_State.WAITING ? t.deliveries.retryNow : t.deliveries.giveBack;
   return (
-    <Change label={label} subject={selection.clientId || selection.group} size={size}>
+    <Change
+      label={label}
+      subject={selection.clientId || selection.group}
+      needs={{ group: selection.group }}
+      size={size}
+    >
       <DeliverNowForm {...selection} />
     </Change>
   );
@@ -243,7 +248,7 @@ function SkipForm(props: SkipProps) {
 
 export function Skip({ size, ...props }: SkipProps & Pick<ButtonProps, "size">) {
   return (
-    <Change label={t.deliveries.skip} subject={props.group} size={size}>
+    <Change label={t.deliveries.skip} subject={props.group} needs={{ group: props.group }} size={size}>
       <SkipForm {...props} />
     </Change>
   );

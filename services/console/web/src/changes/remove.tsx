@@ -57,7 +57,7 @@ function RemoveForm({ kind, name, effect }: Props) {
 }
 
 export const Remove = (props: Props) => (
-  <Change label={t.remove.label} subject={props.name} leftSection={<Trash2 />}>
+  <Change label={t.remove.label} subject={props.name} needs={{ [props.kind]: props.name }} leftSection={<Trash2 />}>
     <RemoveForm {...props} />
   </Change>
 );

@@ -158,7 +158,7 @@ function SendForm({ topic }: { topic: string }) {
 }
 
 export const Send = ({ topic = "" }: { topic?: string }) => (
-  <Change label={t.send.label} needs="maySend" leftSection={<SendIcon />}>
+  <Change label={t.send.label} needs={{ sendsTo: topic }} leftSection={<SendIcon />}>
     <SendForm topic={topic} />
   </Change>
 );

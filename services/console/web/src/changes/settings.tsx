@@ -116,13 +116,13 @@ function SettingsForm({ kind, current }: Subject) {
 }
 
 export const Create = ({ kind }: Subject) => (
-  <Change label={t.create[kind]} variant="filled" leftSection={<Plus />}>
+  <Change label={t.create[kind]} needs={{ some: kind }} variant="filled" leftSection={<Plus />}>
     <SettingsForm kind={kind} />
   </Change>
 );
 
 export const EditSettings = ({ of }: { of: Topic | Group }) => (
-  <Change label={t.settings} subject={of.name} leftSection={<Settings2 />}>
+  <Change label={t.settings} subject={of.name} needs={{ [subjectOf(of).kind]: of.name }} leftSection={<Settings2 />}>
     <SettingsForm {...subjectOf(of)} />
   </Change>
 );

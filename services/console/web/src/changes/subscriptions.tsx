@@ -92,7 +92,13 @@ function SubscribeForm(given: Partial<Names>) {
 
 /** For a group's page or a topic's page. The dialog asks for the other name. */
 export const Subscribe = (given: Partial<Names>) => (
-  <Change label={t.subscribe.label} subject={given.group ?? given.topic} size="xs" leftSection={<Plus />}>
+  <Change
+    label={t.subscribe.label}
+    subject={given.group ?? given.topic}
+    needs={{ some: "group", group: given.group, reads: given.topic ? [given.topic] : [] }}
+    size="xs"
+    leftSection={<Plus />}
+  >
     <SubscribeForm {...given} />
   </Change>
 );
@@ -131,7 +137,12 @@ function FiltersForm({ group, topic, filters }: Subscription) {
 }
 
 export const SetFilters = ({ subscription }: { subscription: Subscription }) => (
-  <Change label={t.setFilters.label} subject={`${subscription.group} · ${subscription.topic}`} size="compact-xs">
+  <Change
+    label={t.setFilters.label}
+    subject={`${subscription.group} · ${subscription.topic}`}
+    needs={{ group: subscription.group, reads: [subscription.topic] }}
+    size="compact-xs"
+  >
     <FiltersForm {...subscription} />
   </Change>
 );
@@ -167,7 +178,12 @@ function UnsubscribeForm({ group, topic }: Names) {
 }
 
 export const Unsubscribe = (names: Names) => (
-  <Change label={t.unsubscribe.label} subject={`${names.group} · ${names.topic}`} size="compact-xs">
+  <Change
+    label={t.unsubscribe.label}
+    subject={`${names.group} · ${names.topic}`}
+    needs={{ group: names.group }}
+    size="compact-xs"
+  >
     <UnsubscribeForm {...names} />
   </Change>
 );

@@ -15,7 +15,7 @@ export function App() {
   if (!session) return <Loaded query={query}>{() => null}</Loaded>;
   return (
     <SessionContext value={session}>
-      {!session.mayView || session.failure || (login && session.hasUsers && !session.user) ? (
+      {!(session.mayView || session.team) || session.failure || (login && session.hasUsers && !session.user) ? (
         <Login />
       ) : (
         <Dialogs>

@@ -14,6 +14,7 @@ import { TopicPage } from "../pages/topic";
 import { Topics } from "../pages/topics";
 import { Waiting } from "../pages/waiting";
 import { Empty, State } from "../parts/states";
+import { seesOnlyOwn } from "../rights";
 import { linkTo, linkWith, type PageName, useRoute } from "../route";
 import { logOut, useSession } from "../session";
 import { t } from "../text";
@@ -33,9 +34,13 @@ const places: { page: PageName; Icon: ComponentType; All: ComponentType; One?: C
   { page: "access", Icon: KeyRound, All: Access },
 ];
 
+function usePlaces() {
+  return seesOnlyOwn(useSession()) ? places.filter(({ page }) => page !== "cluster") : places;
+}
+
 function CurrentPage() {
   const { page, params } = useRoute();
-  const place = places.find((place) => place.page === page);
+  const place = usePlaces().find((place) => place.page === page);
   if (!place) return <Empty title={t.errors.notFound} />;
   return params.name && place.One ? <place.One key={params.name} name={params.name} /> : <place.All />;
 }
@@ -88,6 +93,7 @@ function Account() {
 
 export function Shell() {
   const current = useRoute().page;
+  const shown = usePlaces();
   const [isMenuOpen, menu] = useDisclosure();
   const isNarrow = useMediaQuery("(width < 48em)");
   return (
@@ -116,7 +122,7 @@ export function Shell() {
         </Group>
       </AppShell.Header>
       <AppShell.Navbar p="xs" inert={isNarrow && !isMenuOpen}>
-        {places.map(({ page, Icon }) => (
+        {shown.map(({ page, Icon }) => (
           <a
             key={page}
             className="place"

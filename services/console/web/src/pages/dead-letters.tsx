@@ -168,10 +168,12 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
     },
     { title: t.state, cell: LetterState },
   ];
+  const needs = { topic: `%DLQ%${name}` };
   const sendAgain = (
     <Change
       label={selected.length > 0 ? t.retry.selected : t.retry.label}
       subject={name}
+      needs={needs}
       variant="filled"
       leftSection={<RotateCcw />}
       disabled={!mayAct || figures?.deleted}
@@ -204,7 +206,12 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
               {t.retry.unselect(selected.length)}
             </Button>
           )}
-          <Change label={selected.length > 0 ? t.dismiss.selected : t.dismiss.label} subject={name} disabled={!mayAct}>
+          <Change
+            label={selected.length > 0 ? t.dismiss.selected : t.dismiss.label}
+            subject={name}
+            needs={needs}
+            disabled={!mayAct}
+          >
             <DismissForm group={name} selected={selected} onDismissed={() => ticked.clear()} />
           </Change>
           {sendAgain}

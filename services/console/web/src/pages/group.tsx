@@ -42,6 +42,7 @@ function SuspendOrResume({ group: { name, suspended } }: { group: Group }) {
     <Change
       label={t[verb].label}
       subject={name}
+      needs={{ group: name }}
       variant={suspended ? "filled" : "default"}
       leftSection={suspended ? <Play /> : <Pause />}
     >
@@ -59,7 +60,12 @@ function SuspendOrResume({ group: { name, suspended } }: { group: Group }) {
 function Actions({ group, figures }: Props) {
   return (
     <>
-      <Change label={t.move.label} subject={group.name} leftSection={<History />}>
+      <Change
+        label={t.move.label}
+        subject={group.name}
+        needs={{ group: group.name, reads: topicsOf(figures) }}
+        leftSection={<History />}
+      >
         <MoveForm group={group.name} topics={topicsOf(figures)} />
       </Change>
       {!group.suspended && <SuspendOrResume group={group} />}

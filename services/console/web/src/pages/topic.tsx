@@ -17,7 +17,9 @@ import { Losses } from "../parts/losses";
 import { Readings } from "../parts/readings";
 import { Empty, Loaded, Missing, Notice } from "../parts/states";
 import { type Column, PagedTable } from "../parts/table";
+import { seesOnlyOwn } from "../rights";
 import { linkTo } from "../route";
+import { useSession } from "../session";
 import { t } from "../text";
 
 const queueName = ({ shard, queue }: QueueState) => `${shard} / ${queue}`;
@@ -61,6 +63,9 @@ function Warnings({ description: { topic, dropped, movingFrom } }: { description
 export function TopicPage({ name }: { name: string }) {
   const query = useInsight("explainTopic", { name });
   const topic = query.data?.description?.topic;
+  const isTeam = seesOnlyOwn(useSession());
+  const { data } = query;
+  const others = data?.figures ? data.figures.groups - data.readings.length - data.untrackedGroups.length : 0;
   return (
     <Page title={name} parent="topics" actions={topic && <Actions topic={topic} figures={query.data?.figures} />}>
       <Loaded query={query}>
@@ -91,8 +96,9 @@ export function TopicPage({ name }: { name: string }) {
                 readings={readings}
                 untracked={untrackedGroups}
                 incomplete={missing.length > 0}
-                empty={<Empty title={t.noReaders}>{t.noGroupsHint}</Empty>}
+                empty={<Empty title={isTeam ? t.noOwnReaders : t.noReaders}>{t.noGroupsHint}</Empty>}
               />
+              {isTeam && others > 0 && <span className="muted">{t.otherTeamsGroups(others)}</span>}
             </Card>
             {description?.topic && (
               <div className="pair">

@@ -142,11 +142,13 @@ export function HistoryCard({ of, topic }: { of?: RequestOf<"getHistory">["of"];
     >
       <Loaded query={query}>
         {({ history, missing }) =>
-          history && history.lag.filter(isKnown).length > 1 ? (
+          history && history.inRate.filter(isKnown).length > 1 ? (
             <>
               <div className="pair">
                 <Chart history={history} lines={rateLines} seconds={seconds} topic={topic} />
-                <Chart history={history} lines={lagLines} seconds={seconds} topic={topic} />
+                {history.lag.some(isKnown) && (
+                  <Chart history={history} lines={lagLines} seconds={seconds} topic={topic} />
+                )}
               </div>
               {missing.length > 0 && <Text c="dimmed">{t.missing(missing.map(({ shard }) => shard).join(", "))}</Text>}
             </>

@@ -42,10 +42,10 @@ function UndeleteForm({ row }: { row: Deleted }) {
 
 const Actions = ({ row }: { row: Deleted }) => (
   <Group gap="xs" justify="end">
-    <Change label={t.deleted.undelete} subject={row.name} size="xs">
+    <Change label={t.deleted.undelete} subject={row.name} needs={{ [kindOf(row)]: row.name }} size="xs">
       <UndeleteForm row={row} />
     </Change>
-    <Change label={t.deleted.purge} subject={row.name} size="xs">
+    <Change label={t.deleted.purge} subject={row.name} needs={{ [kindOf(row)]: row.name }} size="xs">
       <Confirm
         action={t.deleted.purgeNamed(row.name)}
         command={commandOf("purge", row)}

@@ -32,7 +32,7 @@ const findings: Partial<Record<string, [string, string]>> = {
     "Look for errors in that client's log. If the other members work, stop it, and they take over. If they fail too, check the messages and the services that all of them need.",
   ],
   overdue_transactions: [
-    "Transactions stay open on {shard}, because no producer is there to ask. The oldest is the message {message} of {topic}, which {client} sent {duration} ago.",
+    "Transactions stay open on {shard}, because no producer that may be asked is there. The oldest is the message {message} of {topic}, which {client} sent {duration} ago.",
     "If that producer has ended, start it again. Or commit them or roll them back.",
   ],
   parked_transactions: [
@@ -85,7 +85,7 @@ export const en = {
     largeToken: (bytes: Amount) =>
       `Your token has ${count(bytes)} bytes, which many proxies refuse. Ask an administrator to allow larger headers there, or to put fewer groups into tokens.`,
     needsTls: "This connection is not encrypted. Open the console with https:// to log in.",
-    mayNotView: (user: string) => `${user} needs the right view or admin to use the console.`,
+    mayNotView: (user: string) => `${user} needs the right view, manage or admin to use the console.`,
   },
 
   // States and controls
@@ -157,6 +157,10 @@ export const en = {
       word: "All is well",
       sentence: "All is well: the servers are healthy, and no message is refused, lost or stuck.",
     },
+    wellForTeam: {
+      word: "All is well",
+      sentence: "All is well with your topics and groups: no message is refused, lost or stuck.",
+    },
     degraded: {
       word: "Degraded",
       sentence: "Messages flow, but the cluster needs attention.",
@@ -174,6 +178,7 @@ export const en = {
       sentence: `The servers are healthy, but ${some(groups, "group needs", "groups need")} attention.`,
     }),
     messages: "The servers are healthy, but messages need attention.",
+    ofTeam: "Some of your topics or groups need attention.",
     notes: "Messages flow, but please note:",
   },
   slowestGroups: "Groups whose messages wait longest",
@@ -194,6 +199,8 @@ export const en = {
   noGroups: "There are no consumer groups yet.",
   noGroupsHint: "Start a consumer, or try: fulmarctl receive TOPIC --group NAME --ack",
   noReaders: "No group consumes this topic.",
+  noOwnReaders: "None of your groups consumes this topic.",
+  otherTeamsGroups: (groups: number) => `Groups of other teams that also consume it: ${groups}.`,
   furthestBehind:
     "Each topic shows the client that is furthest behind. With several shards, it adds up the last client of each.",
   noReadings: "This group has not consumed any topic yet.",
@@ -793,6 +800,10 @@ export const en = {
   lacksRight: {
     mayAdminister: "This needs the right admin.",
     maySend: "This needs the right pub on a topic.",
+    topic: "This needs the right manage on the topic.",
+    group: "This needs the right manage on the group.",
+    pub: "This needs the right pub on the topic.",
+    sub: "This needs the right sub on the topic.",
   },
   openAccess: "Open to everybody",
   noUsers: "Everybody who can reach this address can use the console and read all messages.",

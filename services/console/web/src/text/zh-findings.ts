@@ -295,6 +295,10 @@ export const findings: Record<string, [string, string]> = {
     "{role} {endpoint} 无法获取签发方 {issuer} 的密钥：{detail}",
     "请检查签发方及到它的网络；在此之前，该进程只接受用已知密钥签名的令牌。",
   ],
+  open_to_everybody: [
+    "任何能访问这些服务器的人都可以读取、发送和删除全部内容：{endpoints}",
+    "除非整个网络都可信，否则请用 `fulmar secure` 启用认证和加密，参见 docs/security.md。",
+  ],
   rights_doubtful: [
     "用户文件的实际效果与其写法不符：{detail}",
     "请修正该文件；`fulmarctl acl show FILE` 会列出所有此类行。",

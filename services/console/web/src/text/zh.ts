@@ -40,7 +40,7 @@ export const zh: typeof en = {
     largeToken: (bytes) =>
       `你的令牌有 ${count(bytes)} 字节，许多代理会拒绝。请联系管理员调大代理的请求头上限，或减少令牌中的用户组。`,
     needsTls: "当前连接未加密。请通过 https:// 打开控制台后再登录。",
-    mayNotView: (user) => `${user} 需要 view 或 admin 权限才能使用控制台。`,
+    mayNotView: (user) => `${user} 需要 view、manage 或 admin 权限才能使用控制台。`,
   },
 
   // States and controls
@@ -112,6 +112,11 @@ export const zh: typeof en = {
       word: "一切正常",
       sentence: "一切正常：服务器运行良好，没有消息被拒绝、丢失或受阻。",
     },
+    ofTeam: "你的部分主题或消费者组需要关注。",
+    wellForTeam: {
+      word: "一切正常",
+      sentence: "你的主题和消费者组一切正常：没有消息被拒绝、丢失或受阻。",
+    },
     degraded: {
       word: "已降级",
       sentence: "消息收发正常，但集群有问题需要处理。",
@@ -148,6 +153,8 @@ export const zh: typeof en = {
   noGroups: "还没有消费者组。",
   noGroupsHint: "请启动消费者，或运行：fulmarctl receive TOPIC --group NAME --ack",
   noReaders: "没有消费者组订阅此主题。",
+  noOwnReaders: "你的消费者组均未订阅此主题。",
+  otherTeamsGroups: (groups) => `另有 ${groups} 个其他团队的消费者组订阅此主题。`,
   furthestBehind: "每个主题显示的是最落后的客户端。有多个分片时，为各分片上最落后的客户端之和。",
   noReadings: "此消费者组尚未消费任何主题。",
   noConsumersHint: "请启动使用此消费者组名称的应用。",
@@ -724,6 +731,10 @@ export const zh: typeof en = {
   lacksRight: {
     mayAdminister: "需要 admin 权限。",
     maySend: "需要主题的 pub 权限。",
+    topic: "需要该主题的 manage 权限。",
+    group: "需要该消费者组的 manage 权限。",
+    pub: "需要该主题的 pub 权限。",
+    sub: "需要该主题的 sub 权限。",
   },
   openAccess: "未启用认证",
   noUsers: "任何能访问此地址的人都可以使用控制台并读取所有消息。",
