@@ -85,7 +85,11 @@ SLICES = [
     Slice("clients-slow", "the slowest scenarios, and Rust's client", [SLOW, RUST]),
     Slice("console", "every page and action of the console", [CONSOLE]),
     Slice("explore", "every seeded test with fresh seeds", [parts.EXPLORE]),
-    Slice("chart", "chart, alerts, dashboards and the C++ client's package", [deploy("chart", "issuers")]),
+    Slice(
+        "chart",
+        "chart, alerts, dashboards and the C++ client's package",
+        [deploy("chart", "issuers", prepares=[["tools/build-released", promises.LAST_RELEASE]])],
+    ),
     Slice(
         "older",
         "clusters and data that older programs share with today's",

@@ -167,8 +167,10 @@ def values_of_the_first_version_are_enough(_):
         old = pathlib.Path(folder) / "fulmar"
         shutil.copytree(CHART, old)
         shutil.copy(RELEASED_VALUES, old / "values.yaml")
+        automatic = pathlib.Path(folder) / "automatic.yaml"  # Otherwise the old defaults are refused.
+        automatic.write_text("tls: {enabled: auto, mode: auto, authority: auto}")
         for path in sorted((CHART / "ci").glob("*.yaml")):
-            assert render("-f", path, chart=old) == render("-f", path), path.name
+            assert render("-f", automatic, "-f", path, chart=old) == render("-f", path), path.name
 
 
 @test
@@ -298,7 +300,8 @@ def more_replicas_join_the_offset_service(_):
     """The old one must restart first, and does so only when the new ones are ready."""
 
     def service_that_says_ready(objects):
-        return pod_of(objects, "-offset")["containers"][0]["readinessProbe"]["grpc"]["service"]
+        command = pod_of(objects, "-offset")["containers"][0]["readinessProbe"]["exec"]["command"]
+        return command[-1].removeprefix("--service=")
 
     more = values(mode="cluster", offset={"replicas": 3})
     with installed(*values(mode="cluster")) as upgrade:
@@ -372,7 +375,7 @@ def the_port_for_http_is_open_only_on_request_and_only_where_clients_connect(_):
     objects = render(*values(mode="cluster", http=http, service={"type": "NodePort"}, **others))
     assert [ports(objects, name) for name in ("-registry", "-shard-0")] == [(True, True), (False, False)]
     port = objects[f"Service/{RELEASE}-fulmar"]["spec"]["ports"][-1]
-    assert port == {"name": "http", "port": 80, "targetPort": "http", "appProtocol": "http", "nodePort": 30080}, port
+    assert port == {"name": "http", "port": 80, "targetPort": "http", "appProtocol": "https", "nodePort": 30080}, port
     assert {"port": "http"} in objects[f"NetworkPolicy/{RELEASE}-fulmar-clients"]["spec"]["ingress"][0]["ports"]
 
 
@@ -388,8 +391,7 @@ def a_removal_that_was_allowed_allows_no_other(_):
 @test
 def a_schedule_backs_up_every_log_beside_its_server(_):
     backup = {"schedule": "0 3 * * *", "bucket": "s3://b/messages/", "pod": 1}
-    secured = {"tls": {"enabled": True, "existingSecret": "tls"}, "acl": {"existingSecret": "acl", "jobsSecret": "j"}}
-    objects = render(*values(mode="cluster", shards=2, broker={"replicas": 3}, backup=backup, **secured))
+    objects = render(*values(mode="cluster", shards=2, broker={"replicas": 3}, backup=backup))
     jobs = {name: one for name, one in objects.items() if one["kind"] == "CronJob"}
     assert len(jobs) == 3, jobs.keys()
     for part, ordinal in (("offset", 0), ("shard-0", 1), ("shard-1", 1)):
@@ -404,7 +406,7 @@ def a_schedule_backs_up_every_log_beside_its_server(_):
         (beside,) = pod["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
         assert list(beside["labelSelector"]["matchLabels"].values()) == [server]
         mounts = pod_of(objects, f"-{part}")["containers"][0]["volumeMounts"]
-        assert container["volumeMounts"] == [one for one in mounts if one["name"] != "config"]
+        assert container["volumeMounts"] == [one for one in mounts if one["name"] not in ("config", "admin")]
         for name, service in objects.items():
             if service["kind"] == "Service":
                 assert not service["spec"]["selector"].items() <= template["metadata"]["labels"].items(), name
@@ -425,6 +427,22 @@ def a_failing_archive_stays_visible(_):
     assert objects[f"Service/{RELEASE}-fulmar-archive-always"]["spec"]["publishNotReadyAddresses"]
     job = objects[f"CronJob/{RELEASE}-fulmar-archive-nightly"]["spec"]["jobTemplate"]["spec"]
     assert (job["backoffLimit"], job["template"]["spec"]["restartPolicy"]) == (0, "Never")
+
+
+@test
+def an_archive_signs_in_as_the_charts_user_unless_it_has_its_own(_):
+    def pod(config):
+        archives = {"a": {"config": {"archive.topics": ["t"], **config}}}
+        return render(*values(archives=archives))[f"Deployment/{RELEASE}-fulmar-archive-a"]["spec"]["template"]
+
+    default = pod({})
+    settings = default["metadata"]["annotations"]["fulmar.yaml"]
+    for line in ("access_key: app", "secret_file: /etc/fulmar/app/secret", 'tls.mode: "on"'):
+        assert f"archive.{line}\n" in settings, settings
+    assert {"name": "app", "mountPath": "/etc/fulmar/app", "readOnly": True} in default["spec"]["containers"][0][
+        "volumeMounts"
+    ]
+    assert f"{RELEASE}-fulmar-app" in str(default) and "fulmar-app" not in str(pod({"archive.access_key": "own"}))
 
 
 @test
@@ -455,7 +473,7 @@ def an_upgrade_is_finalized_only_on_request_and_before_subscriptions_are_declare
         return job["spec"]["template"]["metadata"]["annotations"]["file.yaml"]
 
     plain = jobs("--set", "provisioning.topics.orders.queues=2")
-    assert list(plain) == ["provisioning"] and "subscriptions" not in file_of(plain["provisioning"]), plain
+    assert set(plain) == {"secure", "provisioning"} and "subscriptions" not in file_of(plain["provisioning"]), plain
 
     both = jobs("--set", "finalizeUpgrades=true,provisioning.subscriptions.billing.orders.from=earliest")
     assert "from: earliest" in file_of(both["provisioning"])

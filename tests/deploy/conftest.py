@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 import alerts
 import arm64
 import chart
+import chart_security
 import client_package
 import compose
 import containers
@@ -26,17 +27,13 @@ import release
 import service
 from report import ROOT, Case, Skip, command_line
 
-WITHOUT_CONTAINERS = [
-    test
-    for module in (alerts, chart, growth, control_plane, helm_upgrades, package, client_package, files, arm64)
-    for test in module.TESTS
-]
+CLOSING = chart_security.an_open_cluster_is_upgraded_and_closed_under_traffic
+WITH_PREVIOUS = [CLOSING, kubernetes_upgrade.a_released_chart_upgrades_under_traffic]
+CHART_MODULES = (alerts, chart, growth, control_plane, helm_upgrades, chart_security, client_package, files)
+CHART_TESTS = [*(test for module in CHART_MODULES for test in module.TESTS), CLOSING]
+WITHOUT_CONTAINERS = [*CHART_TESTS, *package.TESTS, *arm64.TESTS]
 GROUPS = {  # each is a slice, or part of one
-    "chart": [
-        test
-        for module in (alerts, chart, growth, control_plane, helm_upgrades, client_package, files)
-        for test in module.TESTS
-    ],
+    "chart": CHART_TESTS,
     "arm64": arm64.TESTS,
     "image": image.TESTS,
     "package": package.TESTS + package.INSTALL_TESTS,
@@ -57,14 +54,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add(
         "--previous",
         type=lambda text: pathlib.Path(text).resolve(),
-        help="folder of the older release's programs, for --cluster; default: tools/build-released makes them",
+        help="folder of the older release's programs; default: tools/build-released makes them",
     )
 
 
-def run(test: Callable[[pathlib.Path], object], binaries: pathlib.Path) -> None:
+def run(test: Callable[..., object], options: argparse.Namespace) -> None:
     if test not in WITHOUT_CONTAINERS and (problem := containers_problem()):
         raise Skip(f"this machine runs no containers: {' '.join(problem.split())[:300]}")
-    test(binaries)
+    test(options.bin, *([options.previous] if test in WITH_PREVIOUS else []))
 
 
 def pytest_cases(options: argparse.Namespace) -> Iterator[Case]:
@@ -79,6 +76,4 @@ def pytest_cases(options: argparse.Namespace) -> Iterator[Case]:
         for test in GROUPS[group]:
             name = test.__name__
             again = command_line("tests/deploy/run", *flags, "--bin", options.bin, "--only", name)
-            if group == "kubernetes-upgrade":
-                test = functools.partial(test, previous=options.previous)
-            yield Case(name, functools.partial(run, test, options.bin), again)
+            yield Case(name, functools.partial(run, test, options), again)

@@ -39,7 +39,8 @@ class Release:
         return run(program, "--kubeconfig", self.kubernetes.kubeconfig, "--namespace", self.namespace, *words)
 
     def upgrade(self, tag, *options, chart=CHART, **some):
-        """Installs it the first time. Returns what Helm prints."""
+        """Installs it the first time. Returns what Helm prints. It is open, so that Helm waits for no job."""
+        some |= {"security": {"open": True}} if chart == CHART else {}
         given = values(mode="cluster", image={"tag": tag}, **some)
         return self.call(self.helm, "upgrade", "--install", "--create-namespace", "fulmar", chart, *given, *options)
 

@@ -2,6 +2,7 @@
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -9,8 +10,10 @@ import time
 import urllib.request
 
 import containers
+import stranger
 import testcontainers_example
 from containers import PODMAN, ROOT, podman, run, wait_until
+from network import own_network
 from report import Skip
 
 sys.path.insert(0, str(ROOT / "tests" / "interop" / "harness"))
@@ -102,6 +105,32 @@ def the_image_serves_as_it_is_deployed_and_ends_in_time(_):
     finally:
         subprocess.run([*PODMAN, "rm", "-f", "-v", name], capture_output=True, check=False)
         subprocess.run([*PODMAN, "volume", "rm", "-f", name], capture_output=True, check=False)
+
+
+@test
+def the_image_does_not_start_without_settings(_):
+    done = subprocess.run([*PODMAN, "run", "--rm", "--network", "none", "--no-healthcheck", IMAGE], capture_output=True, text=True, timeout=START_SECONDS, check=False)
+    assert done.returncode == 2 and "fulmar secure" in done.stderr and "FULMAR_SECURITY_OPEN=true" in done.stderr, done
+
+
+@test
+def the_image_is_closed_after_the_steps_of_its_page(binaries):
+    name = f"fulmar-test-{os.getpid()}"
+    with own_network() as network, tempfile.TemporaryDirectory() as folder:
+        host = network.add_host()
+        steps = stranger.steps_for_other_machines("docker/README.md", host)
+        # The container is a host of its own, so it publishes nothing.
+        steps = re.sub(r" -p \S+", "", steps).replace("--name fulmar", f"--name {name}").replace("fulmar-data:", f"{name}:")
+        steps = steps.replace("docker run", shlex.join([*map(str, PODMAN), "run", "--pull=never", f"--network=ns:{host.namespace}"]))
+        try:
+            run("sh", "-ec", steps, cwd=folder)
+            wait_until(lambda: subprocess.run([*PODMAN, "healthcheck", "run", name], capture_output=True, check=False).returncode == 0, START_SECONDS, "healthy",
+                       lambda: podman("logs", name))
+            ctl = ["env", f"FULMAR_PROFILES={folder}/secrets/profiles.yaml", binaries / "fulmarctl"]
+            stranger.check_closed(binaries, [host], lambda *words: run(*ctl, *words))
+        finally:
+            subprocess.run([*PODMAN, "rm", "-f", "-v", name], capture_output=True, check=False)
+            subprocess.run([*PODMAN, "volume", "rm", "-f", name], capture_output=True, check=False)
 
 
 @test

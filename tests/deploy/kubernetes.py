@@ -13,6 +13,8 @@ import threading
 import time
 
 import image
+import network
+import stranger
 from containers import ROOT, run, wait_until
 from image import agent, install
 from prometheus import Prometheus
@@ -36,7 +38,7 @@ USERS = {"users": {"operator": {"secret": SECRET, "admin": True, "pub": ["*"], "
 PODS = ["registry", "offset", "shard-0", "shard-1"]
 VALUES = {
     "mode": "cluster",
-    "tls": {"enabled": True, "authority": True, "existingSecret": "certificate"},
+    "tls": {"enabled": True, "mode": "only", "authority": True, "existingSecret": "certificate"},
     "acl": {"existingSecret": "users", "jobsSecret": "operator"},
     "image": {"registry": "localhost", "tag": TAG, "pullPolicy": "Never"},
     "service": {"type": "NodePort", "nodePort": NODE_PORT},
@@ -243,7 +245,7 @@ def pod(component):
 
 def server_pid(name):
     """Of the server in this pod, as the cluster's namespace counts."""
-    return kx("sh", "-c", f"for pid in $(pgrep -f '^fulmar '); do grep -qz '^POD_NAME={name}$' /proc/$pid/environ && echo $pid; done; true")
+    return kx("sh", "-c", f"for pid in $(pgrep -f '^fulmar (registry|broker|offset) '); do grep -qz '^POD_NAME={name}$' /proc/$pid/environ && echo $pid; done; true")
 
 
 def restarts(name):
@@ -421,6 +423,35 @@ def clients_go_on_whatever_the_operator_does(binaries):
             traffic.finish()
         finally:
             traffic.close()
+
+
+def host_of(name):
+    """The pod, as this machine sees it."""
+    pids = run("pgrep", "-f", "^fulmar standalone --config=/etc/fulmar/config/").split()
+    (pid,) = (pid for pid in pids if f"POD_NAME={name}\0" in pathlib.Path(f"/proc/{pid}/environ").read_text())
+    return network.Host(kubectl("get", "pod", name, "-o", "jsonpath={.status.podIP}"), f"/proc/{pid}/ns/net")
+
+
+@test
+def the_chart_is_closed_by_default_and_its_job_stops_an_open_release(binaries):
+    """The values say only where the image and the volumes are."""
+    name = f"{RELEASE}-fulmar"
+    chart = [ROOT / "helm" / "fulmar", "--set", f"image.registry=localhost,image.tag={TAG},image.pullPolicy=Never",
+             "--set", "defaults.persistence.storageClass=local,defaults.persistence.size=1Gi"]
+    with running(binaries):
+        kubectl("create", "configmap", name, "--from-literal=fulmar.yaml=server.listen: 0.0.0.0:8081")  # as an older chart has left it
+        (HOME / "secure.yaml").write_text(helm("template", *chart, "--show-only", "templates/secure.yaml"))
+        kubectl("apply", "-f", HOME / "secure.yaml")
+        kubectl("wait", "--for=condition=failed", f"job/{name}-secure", f"--timeout={READY_SECONDS}s")
+        assert "security.open" in kubectl("logs", f"job/{name}-secure", "-c", "installed")
+        kubectl("delete", "configmap", name)
+
+        helm("install", *chart, "--wait", "--timeout", f"{READY_SECONDS}s")
+        helm("test")
+        host, node = host_of(f"{name}-0"), (HOME / "state" / "super.pid").read_text().strip()
+        with network.returning(), open(f"/proc/{node}/ns/net") as of_node:
+            os.setns(of_node)
+            stranger.check_closed(binaries, [host], lambda *words: kubectl("exec", f"{name}-0", "--", "fulmarctl", *words))
 
 
 @test

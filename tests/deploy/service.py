@@ -4,12 +4,15 @@ import contextlib
 import os
 import pathlib
 import re
+import shlex
 import subprocess
 import tempfile
 import time
 
 import promises
+import stranger
 from containers import PODMAN, make_base, podman, run, wait_until
+from network import own_network
 from package import START_SECONDS, Debian
 
 COMMIT = promises.LAST_RELEASE
@@ -35,7 +38,7 @@ def released_package(path, folder):
 
 
 def image_with_systemd(path):
-    """It has what the package depends on, because its container has no network."""
+    """It has what the package depends on, because its container reaches no mirror."""
     name = f"fulmar-systemd-{time.monotonic_ns()}"
     depends = run("dpkg-deb", "-f", path, "Depends")
     install = 'apt-get update -q && apt-get satisfy -y -q --no-install-recommends systemd "$0"'
@@ -48,14 +51,15 @@ def image_with_systemd(path):
 
 
 class Booted(Debian):
-    def __init__(self, folder, image):
+    def __init__(self, folder, image, host):
+        self.host = host
         self.name, self.folder, self.endpoint = f"fulmar-service-{time.monotonic_ns()}", folder, "127.0.0.1:8081"
-        options = ["--systemd=always", "--privileged", "--network", "none", "-v", f"{folder}:/packages:ro"]
+        options = ["--systemd=always", "--privileged", f"--network=ns:{host.namespace}", "-v", f"{folder}:/packages:ro"]
         podman("run", "-d", "--name", self.name, *options, image, "/lib/systemd/systemd")
 
     def await_serving(self):
         log = lambda: self.sh("journalctl -u fulmar -n 30 --no-pager")
-        wait_until(lambda: self.runs("fulmar health"), START_SECONDS, "the service serves", log)
+        wait_until(lambda: self.runs(f"fulmar health --config {CONFIG}"), START_SECONDS, "the service serves", log)
 
     def running_version(self):
         return self.sh("/proc/$(systemctl show -P MainPID fulmar)/exe --version")
@@ -66,22 +70,25 @@ class Booted(Debian):
 
 
 @contextlib.contextmanager
-def booted_with(path):
+def booted():
+    """The container is another host in a network of the test's own."""
+    path = run("env", "FULMAR_UNPROFILED=1", "tools/package", seconds=5400).splitlines()[-1]
     with tempfile.TemporaryDirectory() as folder:
         run("cp", path, f"{folder}/fulmar.deb")
         released_package(path, folder)
         os.chmod(folder, 0o755)
-        debian = Booted(folder, image_with_systemd(path))
-        try:
-            wait_until(lambda: debian.runs("systemctl is-system-running"), START_SECONDS, "systemd has booted")
-            yield debian
-        finally:
-            subprocess.run([*PODMAN, "rm", "-f", "-t", "1", debian.name], capture_output=True, check=False)
+        image = image_with_systemd(path)
+        with own_network() as network:
+            debian = Booted(folder, image, network.add_host())
+            try:
+                wait_until(lambda: debian.runs("systemctl is-system-running"), START_SECONDS, "systemd has booted")
+                yield debian
+            finally:
+                subprocess.run([*PODMAN, "rm", "-f", "-t", "1", debian.name], capture_output=True, check=False)
 
 
 def the_service_is_installed_upgraded_and_restored_under_systemd(_):
-    package = run("env", "FULMAR_UNPROFILED=1", "tools/package", seconds=5400).splitlines()[-1]
-    with booted_with(package) as debian:
+    with booted() as debian:
         debian.sh("dpkg -i /packages/released.deb && systemctl enable --now fulmar")
         debian.await_serving()
         assert COMMIT in debian.running_version()
@@ -109,4 +116,37 @@ def the_service_is_installed_upgraded_and_restored_under_systemd(_):
         debian.await_serving()
 
 
-TESTS = [the_service_is_installed_upgraded_and_restored_under_systemd]
+def an_upgrade_leaves_an_open_service_running_and_says_what_to_set(_):
+    with booted() as debian:
+        debian.sh(f"dpkg -i /packages/released.deb && echo 'server.listen: 0.0.0.0:8081' >>{CONFIG}")
+        debian.sh("systemctl enable --now fulmar")
+        debian.await_serving()
+        debian.ctl("send", "orders", "before the upgrade")
+
+        said = debian.sh("dpkg -i /packages/fulmar.deb")
+        assert "security.open: true" in said and "systemctl restart fulmar.service" in said, said
+        assert COMMIT in debian.running_version(), "the upgrade has restarted it"
+
+        debian.sh(f"echo 'security.open: true' >>{CONFIG} && systemctl restart fulmar")
+        debian.await_serving()
+        assert COMMIT not in debian.running_version()
+        assert debian.bodies("g") == ["before the upgrade"]
+
+
+def the_service_is_closed_after_the_steps_of_its_page(binaries):
+    with booted() as debian:
+        debian.sh("dpkg -i /packages/fulmar.deb")
+        debian.sh("cd /root\n" + stranger.steps_for_other_machines("packaging/README.md", debian.host))
+        debian.await_serving()
+
+        def ctl(*words):
+            return debian.sh(f"FULMAR_PROFILES=/root/secrets/profiles.yaml fulmarctl {shlex.join(words)}")
+
+        stranger.check_closed(binaries, [debian.host], ctl)
+
+
+TESTS = [
+    the_service_is_installed_upgraded_and_restored_under_systemd,
+    an_upgrade_leaves_an_open_service_running_and_says_what_to_set,
+    the_service_is_closed_after_the_steps_of_its_page,
+]

@@ -46,14 +46,18 @@ class KubernetesApi(Issuer):
         self.kubeconfig.chmod(0o600)
 
     def start_scheduling(self):
-        flags = [f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0"]
-        self.program("kube-scheduler", *flags)
-        self.program(
-            "kube-controller-manager", *flags, "--controllers=statefulset,deployment,replicaset,serviceaccount"
-        )
+        self.program("kube-scheduler", *self.control_flags())
+        self.start_controllers("deployment", "replicaset")
 
-    def api(self, path, body=None):
-        return self.call(self.server + path, body=body, token=ADMIN_TOKEN)
+    def start_controllers(self, *more):
+        names = ",".join(["statefulset", "serviceaccount", *more])
+        self.program("kube-controller-manager", *self.control_flags(), f"--controllers={names}")
+
+    def control_flags(self):
+        return [f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0"]
+
+    def api(self, path, body=None, method=None):
+        return self.call(self.server + path, body=body, token=ADMIN_TOKEN, method=method)
 
     def add_node(self, name, zone, **labels):
         labels |= {"kubernetes.io/hostname": name} | ({"topology.kubernetes.io/zone": zone} if zone else {})
