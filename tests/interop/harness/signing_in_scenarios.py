@@ -35,7 +35,7 @@ REFUSALS = {
     "Go": "context deadline exceeded",
     "Node.js": "unable to verify the first certificate|self-signed certificate in certificate chain",
     "Python": "CERTIFICATE_VERIFY_FAILED",
-    "C++": "CERTIFICATE_VERIFY_FAILED",
+    "C++": "certificate verify failed",
     "Classic Java": "PKIX path",
     "Spring": "PKIX path",
     "curl": "SSL certificate problem",
