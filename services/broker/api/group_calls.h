@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/time/time.h"
 #include "services/broker/api/client_ref.h"
 #include "services/common/base/ids.h"
 #include "services/index/ports.h"
@@ -96,6 +97,9 @@ struct FailedMessage {
   int32_t max_retries = -1;  // -1: as the group's definition says
   // Whether the client may read this topic; runs on the shard executor. Null: it may read all.
   std::function<absl::Status(const std::string& topic)> check_topic = nullptr;
+  // If a gateway has passed the call on, this number tells it from all others, and stays the same in a repeat.
+  uint64_t passed_call = 0;
+  std::optional<absl::Duration> first_passed_ago = std::nullopt;  // as that of a SendCommand
 };
 // The same, when the client sends it as a new message, because it could not name the stored one.
 struct FailedCopy {
@@ -107,6 +111,7 @@ struct FailedCopy {
   int32_t retries = 0;  // this one included
   int32_t max_retries = -1;
   std::function<absl::Status(const std::string& topic)> check_topic = nullptr;  // as that of a FailedMessage
+  std::optional<absl::Duration> first_passed_ago = std::nullopt;                // as that of a SendCommand
 };
 
 // What a shard does for groups whose members share the queues among themselves and keep their own place in each, as

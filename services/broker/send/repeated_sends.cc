@@ -129,17 +129,39 @@ std::vector<SendOutcome> OnePerMessage(const std::vector<SendOutcome>& runs) {
 void RepeatedSends::Enter(const Topic& topic, SendCommand&& command, Answer done) {
   uint64_t bytes = 0;
   for (const NewMessage& message : command.messages) bytes += message.record.size();
-  if (waiting_bytes_ > 0 && waiting_bytes_ + bytes > static_cast<uint64_t>(context_.options.log.max_pending_bytes)) {
-    context_.observer().OnSendRefused(command.messages.size());
-    std::move(done)(
+  Wait(topic, {.command = std::move(command), .done = std::move(done), .bytes = bytes, .keys = {}});
+}
+
+void RepeatedSends::Find(const Topic& topic, std::string_view record, absl::Duration first_passed_ago,
+                         Done<bool> done) {
+  const absl::StatusOr<MessageView> copy = ParseMessageRecord(record);
+  FULMAR_CHECK(copy.ok(), "a send-back has made a damaged record");
+  Waiting question;
+  question.command.topic = topic.definition.name;
+  question.command.arrived = context_.env.clock.Steady();
+  question.command.first_passed_ago = first_passed_ago;
+  question.command.messages.emplace_back().message_id = copy->message_id;
+  question.done = [done = std::move(done)](const absl::StatusOr<std::vector<SendOutcome>>& stored) mutable {
+    stored.ok() ? std::move(done)(!stored->empty()) : std::move(done)(stored.status());
+  };
+  question.bytes = record.size();
+  question.keys = {KeyOfSent(*copy)};
+  question.only_asks = true;
+  Wait(topic, std::move(question));
+}
+
+void RepeatedSends::Wait(const Topic& topic, Waiting send) {
+  if (waiting_bytes_ > 0 && std::cmp_greater(waiting_bytes_ + send.bytes, context_.options.log.max_pending_bytes)) {
+    context_.observer().OnSendRefused(send.command.messages.size());
+    std::move(send.done)(
         errors::TooManyRequests(absl::StrCat(waiting_bytes_, " bytes wait while shard '", context_.options.name,
                                              "' looks for sends that were repeated; send again later")));
     return;
   }
-  waiting_bytes_ += bytes;
+  waiting_bytes_ += send.bytes;
   const uint32_t topic_id = topic.definition.topic_id;
   const auto [line, is_new] = lines_.try_emplace(topic_id);
-  line->second.waiting.push_back({.command = std::move(command), .done = std::move(done), .bytes = bytes, .keys = {}});
+  line->second.waiting.push_back(std::move(send));
   if (is_new) life_.Post([this, topic_id] { BeginRound(topic_id); });
 }
 
@@ -280,6 +302,10 @@ void RepeatedSends::EndRound(uint32_t topic_id, const absl::Status& searched) {
 
 // A batch that took several entries of the log can be stored in part.
 void RepeatedSends::Settle(Topic& topic, Waiting repeat, Round& round) {
+  if (repeat.only_asks) {
+    std::move(repeat.done)(std::move(round.stored.at(repeat.keys.front()).outcomes));
+    return;
+  }
   std::vector<NewMessage> messages = std::exchange(repeat.command.messages, {});
   std::vector<SendOutcome> outcomes(messages.size());
   std::vector<size_t> open;

@@ -43,6 +43,9 @@ class RepeatedSends {
   // Errors in `done`: TooManyRequests (too many bytes wait), TopicNotFound (it was deleted meanwhile),
   // SlavePersistenceTimeout (the log could not be searched).
   void Enter(const Topic& topic, SendCommand&& command, Answer done);
+  // Says whether the topic has this retry or dead letter, whose send-back a gateway has repeated. If not, `done` must
+  // append it at once, so that a further repeat finds it. Errors: those of Enter().
+  void Find(const Topic& topic, std::string_view record, absl::Duration first_passed_ago, Done<bool> done);
   // The sends that wait get `why`.
   void Stop(const absl::Status& why);
 
@@ -52,6 +55,7 @@ class RepeatedSends {
     Answer done;
     uint64_t bytes = 0;
     std::vector<DedupKey> keys;  // one for each message, once the send is in a round
+    bool only_asks = false;      // `done` gets the outcomes of what is stored, and nothing is resumed
   };
   // A batch can have several equal messages.
   struct Sought {
@@ -73,6 +77,7 @@ class RepeatedSends {
     Round round;
   };
 
+  void Wait(const Topic& topic, Waiting send);
   void BeginRound(uint32_t topic_id);
   void AddToRound(uint32_t topic_id, const Waiting& repeat, Round& round) const;
   void ReadPage(uint32_t topic_id);

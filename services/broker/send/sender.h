@@ -37,6 +37,7 @@ class Sender {
     turns_.Stop(why);
     repeats_.Stop(why);
   }
+  RepeatedSends& repeats() { return repeats_; }
 
   // Puts one record at the end of a queue of `topic`; `done` as the log's durability says, with the place it got in the queue.
   using Placed = Dedup::Place;

@@ -122,7 +122,9 @@ void FailedMessages::SendBack(FailedMessage message, index::DoneStatus done, IfE
             .client_retries = message.max_retries,
             .place = place,
             .client_id = message.client.client_id,
-            .if_expired = if_expired},
+            .if_expired = if_expired,
+            .passed_call = message.passed_call,
+            .first_passed_ago = message.first_passed_ago},
            std::move(done));
   };
   ReadMessage(context_, found->queue, found->entry, std::move(on_read));
@@ -163,7 +165,8 @@ void FailedMessages::SendBack(FailedCopy copy, const std::vector<FoundMessage>& 
           .client_retries = copy.max_retries,
           .is_sent_as_copy = true,
           .place = OriginalAmong(namesakes, copy.group),
-          .client_id = copy.client.client_id},
+          .client_id = copy.client.client_id,
+          .first_passed_ago = copy.first_passed_ago},
          std::move(done));
 }
 
@@ -193,7 +196,8 @@ void FailedMessages::Decide(const index::GroupDefinition& group, const Failure& 
                        .topic_id = failure.topic_id,
                        .queue = failure.queue,
                        .group = group.name,
-                       .generation = failure.generation};
+                       .generation = failure.generation,
+                       .passed_call = failure.passed_call};
   if (const auto end = EarlyEndOf(context_, message, source); end && failure.if_expired == IfExpired::kEnd) {
     context_.observer().OnExpired(CountedTopic(context_, failure.topic), group.name, 1);
     return WriteNoteOf(context_, *end, ThenNote(failure, index::Outcome::kExpired, std::move(done)));
@@ -259,45 +263,61 @@ absl::Status FailedMessages::CheckShard(const Failure& failure) const {
 }
 
 // A shard that is drained stores only what comes from the topics that it still has.
-absl::Status FailedMessages::CheckIsOpen(const Failure& failure, const absl::StatusOr<Topic*>& store) const {
-  if (!store.ok() || !failure.is_sent_as_copy) return store.status();
+absl::Status FailedMessages::CheckIsOpen(const Failure& failure, const Topic& store) const {
+  if (!failure.is_sent_as_copy) return absl::OkStatus();
   const bool is_from_here = HoldsTopicOf(failure) && !failure.topic.starts_with(kRetryPrefix);
-  if (is_from_here || index::FindClosed((*store)->definition, context_.options.name) == nullptr)
-    return absl::OkStatus();
-  return errors::TopicNotFound(absl::StrCat("topic '", (*store)->definition.name, "' is leaving shard '",
+  if (is_from_here || index::FindClosed(store.definition, context_.options.name) == nullptr) return absl::OkStatus();
+  return errors::TopicNotFound(absl::StrCat("topic '", store.definition.name, "' is leaving shard '",
                                             context_.options.name, "'; send to another shard"));
 }
 
+index::Done<Topic*> FailedMessages::StoreOnce(Failure failure, std::string record, Store store,
+                                              index::DoneStatus done) {
+  return [this, failure = std::move(failure), record = std::move(record), store = std::move(store),
+          done = std::move(done)](const absl::StatusOr<Topic*>& topic) mutable {
+    if (!topic.ok()) return std::move(done)(topic.status());
+    const std::optional<absl::Duration> ago = failure.first_passed_ago;
+    const std::string sought = ago ? record : "";
+    auto unless_stored = [this, id = (*topic)->definition.topic_id, failure = std::move(failure),
+                          record = std::move(record), store = std::move(store),
+                          done = std::move(done)](const absl::StatusOr<bool>& is_stored) mutable {
+      if (!is_stored.ok() || *is_stored) return std::move(done)(is_stored.status());
+      Topic& present = *context_.state.FindStoredTopic(id);
+      if (absl::Status open = CheckIsOpen(failure, present); !open.ok()) return std::move(done)(std::move(open));
+      std::move(store)(failure, present, std::move(record), std::move(done));
+    };
+    ago ? sender_.repeats().Find(**topic, sought, *ago, std::move(unless_stored)) : unless_stored(false);
+  };
+}
+
 void FailedMessages::GiveUp(const Failure& failure, std::string record, index::DoneStatus done) {
-  definitions_.WithDeadLetterTopic(failure.group, [this, failure, record = std::move(record),
-                                                   done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
-    if (absl::Status open = CheckIsOpen(failure, topic); !open.ok()) return std::move(done)(std::move(open));
-    DeadLetter letter{.group = failure.group, .topic = failure.topic, .record = std::move(record)};
-    if (failure.place) {
-      letter.queue = failure.place->queue;
-      letter.offset = failure.place->entry.offset;
+  auto store = [this](const Failure& failed, Topic& topic, std::string copy, index::DoneStatus stored) {
+    DeadLetter letter{.group = failed.group, .topic = failed.topic, .record = std::move(copy)};
+    if (failed.place) {
+      letter.queue = failed.place->queue;
+      letter.offset = failed.place->entry.offset;
     }
-    StoreDeadLetter(context_, **topic, std::move(letter), std::move(done));
-  });
+    StoreDeadLetter(context_, topic, std::move(letter), std::move(stored));
+  };
+  definitions_.WithDeadLetterTopic(failure.group, StoreOnce(failure, std::move(record), store, std::move(done)));
 }
 
 void FailedMessages::StoreRetry(const Failure& failure, absl::Duration delay, std::string record,
                                 index::DoneStatus done) {
   const int64_t due_ms = absl::ToUnixMillis(context_.env.clock.Now() + delay);
-  definitions_.WithRetryTopic(failure.group, [this, failure, due_ms, record = std::move(record),
-                                              done = std::move(done)](absl::StatusOr<Topic*> topic) mutable {
-    if (absl::Status open = CheckIsOpen(failure, topic); !open.ok()) return std::move(done)(std::move(open));
-    if (!failure.is_sent_as_copy) {
-      const uint64_t generation = SourceOfCopy(*ParseMessageRecord(record), failure.group).generation;
-      done = waiting_.Add({failure.place->entry.position.value, (*topic)->definition.topic_id, generation},
-                          absl::ToUnixMillis(context_.env.clock.Now()), due_ms, std::move(done));
-      if (done == nullptr) return;
+  auto store = [this, due_ms](const Failure& failed, Topic& topic, std::string copy, index::DoneStatus stored) {
+    if (!failed.is_sent_as_copy) {
+      const uint64_t generation = SourceOfCopy(*ParseMessageRecord(copy), failed.group).generation;
+      stored = waiting_.Add({failed.place->entry.position.value, topic.definition.topic_id, generation},
+                            absl::ToUnixMillis(context_.env.clock.Now()), due_ms, std::move(stored));
+      if (stored == nullptr) return;
     }
-    Sender::Hold(context_, **topic, HeldKind::kTimed, due_ms, std::move(record),
-                 [done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
-                   std::move(done)(placed.status());
+    Sender::Hold(context_, topic, HeldKind::kTimed, due_ms, std::move(copy),
+                 [stored = std::move(stored)](const absl::StatusOr<Sender::Placed>& placed) mutable {
+                   std::move(stored)(placed.status());
                  });
-  });
+  };
+  definitions_.WithRetryTopic(failure.group, StoreOnce(failure, std::move(record), store, std::move(done)));
 }
 
 }  // namespace fulmar::broker

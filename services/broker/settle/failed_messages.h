@@ -19,6 +19,8 @@
 
 namespace fulmar::broker {
 
+class Sender;
+
 // What members hand back because they could not consume it: a copy waits in the group's retry topic until its time has
 // come, or lies in its dead-letter topic after the last attempt. The original counts as done when the member saves an
 // offset behind it. So a crash between the two leaves a second copy, never none. Leader only.
@@ -26,8 +28,8 @@ class FailedMessages {
  public:
   using IfExpired = DeadLetters::IfExpired;
 
-  FailedMessages(ShardContext& context, AutoCreate& definitions, Consumers& consumers)
-      : context_(context), definitions_(definitions), consumers_(consumers) {}
+  FailedMessages(ShardContext& context, AutoCreate& definitions, Consumers& consumers, Sender& sender)
+      : context_(context), definitions_(definitions), consumers_(consumers), sender_(sender) {}
 
   void SendBack(FailedMessage message, index::DoneStatus done, IfExpired if_expired = IfExpired::kEnd);
   // `namesakes`: the stored messages with the id of the copy, which does not say where its original lies.
@@ -54,7 +56,10 @@ class FailedMessages {
     std::optional<Place> place = std::nullopt;  // of the message that has failed, if that is known
     std::string client_id = {};
     IfExpired if_expired = IfExpired::kEnd;
+    uint64_t passed_call = 0;  // these two: FailedMessage
+    std::optional<absl::Duration> first_passed_ago = std::nullopt;
   };
+  using Store = absl::AnyInvocable<void(const Failure&, Topic&, std::string record, index::DoneStatus done) &&>;
 
   // The message whose record lies there, in any topic of the group that the client may read.
   absl::StatusOr<Place> Find(const FailedMessage& message);
@@ -72,13 +77,16 @@ class FailedMessages {
   index::DoneStatus ThenCountGivenUp(const Failure& failure, index::DoneStatus done);
   bool HoldsTopicOf(const Failure& failure) const;
   absl::Status CheckShard(const Failure& failure) const;
-  absl::Status CheckIsOpen(const Failure& failure, const absl::StatusOr<Topic*>& store) const;
+  absl::Status CheckIsOpen(const Failure& failure, const Topic& store) const;
+  // Returns the callback for the topic. It runs `store`, unless an earlier attempt of the call has stored the record.
+  index::Done<Topic*> StoreOnce(Failure failure, std::string record, Store store, index::DoneStatus done);
   void GiveUp(const Failure& failure, std::string record, index::DoneStatus done);
   void StoreRetry(const Failure& failure, absl::Duration delay, std::string record, index::DoneStatus done);
 
   ShardContext& context_;
   AutoCreate& definitions_;
   Consumers& consumers_;
+  Sender& sender_;
   WaitingRetries waiting_;
   absl::btree_map<std::pair<int64_t, uint64_t>, int32_t> broadcast_failures_;  // by position and member
 };

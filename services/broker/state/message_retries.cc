@@ -6,6 +6,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/state/message_ttl.h"
+#include "services/broker/state/passed_call.h"
 #include "services/common/encoding/wire_reader.h"
 #include "services/common/encoding/wire_writer.h"
 #include "services/index/definitions.h"
@@ -18,12 +19,13 @@ namespace {
 constexpr uint32_t kSourceField = 1001;
 
 // The server writes only numbers and bytes there.
-std::string WithoutSourceField(std::string_view system) {
+std::string WithoutField(std::string_view system, uint32_t field) {
   std::string out;
   wire::Writer write(out);
   for (wire::Reader in(system); in.Next();) {
+    if (in.field() == field) continue;
     if (in.Is(wire::WireType::kVarint)) write.Number(in.field(), static_cast<int64_t>(in.varint()));
-    if (in.Is(wire::WireType::kBytes) && in.field() != kSourceField) write.Bytes(in.field(), in.bytes());
+    if (in.Is(wire::WireType::kBytes)) write.Bytes(in.field(), in.bytes());
   }
   return out;
 }
@@ -78,7 +80,12 @@ std::string EncodeCopy(MessageView message, const MessageSource& source) {
   if (message.origin_topic.empty() || !source.topic.starts_with(index::kDeadLetterPrefix))
     message.origin_topic = source.topic;
   if (message.origin_id.empty()) message.origin_id = message.message_id;
-  std::string noted, system = WithoutSourceField(message.system);
+  std::string noted, system = WithoutField(message.system, kSourceField);
+  // All retries of a message have its id and body, so only the call tells a repeated send-back from the next one.
+  if (source.passed_call != 0) {
+    system = WithoutField(system, kPassedCallField);
+    wire::Writer(system).Number(kPassedCallField, static_cast<int64_t>(source.passed_call));
+  }
   wire::Writer note(noted);
   note.NumberIfSet(1, source.since_ms);
   if (source.topic != message.origin_topic) note.Bytes(2, source.topic);
@@ -94,7 +101,7 @@ std::string EncodeCopy(MessageView message, const MessageSource& source) {
 }
 
 std::string EncodeAsOriginal(MessageView retry, std::string_view topic) {
-  const std::string system = WithoutSourceField(retry.system),
+  const std::string system = WithoutField(retry.system, kSourceField),
                     user = WithUserProperty(retry.user, kRetriesProperty, "");
   retry.system = system;
   retry.user = user;

@@ -25,6 +25,7 @@ struct MessageSource {
   // Of a retry: its group, and SubscriptionTable::GenerationOf() when it was stored. 0: not known.
   std::string_view group = {};
   uint64_t generation = 0;
+  uint64_t passed_call = 0;  // for EncodeCopy(): the send-back that stores the copy (passed_call.h); 0: none
 };
 // Of a retry or a dead letter of `group`. Views into the copy.
 MessageSource SourceOfCopy(const MessageView& copy, std::string_view group);

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "services/broker/state/message_record.h"
 #include "services/common/base/status.h"
 
 namespace fulmar::classic {
@@ -24,6 +26,12 @@ absl::StatusOr<broker::FailedMessage> ToFailedMessage(const Call& call) {
   }
   if (fields.Has("maxReconsumeTimes")) {
     FULMAR_ASSIGN_OR_RETURN(message.max_retries, fields.Int("maxReconsumeTimes"));
+  }
+  if (call.session->is_passed_on()) {
+    const Host& client = call.session->peer();
+    message.passed_call = broker::ClientHash(
+        absl::StrCat(client.ToText(), " ", client.port, " ", call.request.opaque, " ", message.position.value));
+    message.first_passed_ago = call.request.first_passed_ago;
   }
   return message;
 }

@@ -108,6 +108,8 @@ class Sender {
   }
 
  private:
+  static int32_t PassedNumberOf(const Call& call) { return call.session->is_passed_on() ? call.request.opaque : 0; }
+
   absl::StatusOr<broker::SendCommand> ToCommand(const Call& call, const SendHeader& header) {
     FULMAR_RETURN_IF_ERROR(index::CheckTopicName(header.topic));
     FULMAR_RETURN_IF_ERROR(call.caller.CheckPub(header.topic));
@@ -155,7 +157,8 @@ class Sender {
                               .flag = header.flag,
                               .sys_flag = header.sys_flag,
                               .born_ms = header.born_ms,
-                              .born_host = call.session->peer()};
+                              .born_host = call.session->peer(),
+                              .passed = {.shard = core_.shard_name, .request = PassedNumberOf(call)}};
     const std::vector<Property> properties = ParseProperties(header.properties);
     const absl::Status allowed = CheckSendsBack(call.caller, group, FindProperty(properties, property::kRetryTopic));
     if (!allowed.ok()) return std::move(reply)(ErrorAnswer(allowed));
@@ -173,7 +176,8 @@ class Sender {
                            .retries = header.reconsume_times,
                            .max_retries = header.max_reconsume_times,
                            .check_topic = [caller = call.caller, group](
-                                              const std::string& topic) { return caller.CheckConsume(group, topic); }},
+                                              const std::string& topic) { return caller.CheckConsume(group, topic); },
+                           .first_passed_ago = call.request.first_passed_ago},
         OnLoop<absl::Status>(core_.loop, [this, outcome = std::move(outcome), topic = header.topic,
                                           here = call.session->local(),
                                           reply = std::move(reply)](const absl::Status& stored) mutable {
@@ -199,7 +203,7 @@ class Sender {
                                 .born_ms = header.born_ms,
                                 .born_host = call.session->peer(),
                                 .passed = {.shard = core_.shard_name,
-                                           .request = call.session->is_passed_on() ? call.request.opaque : 0,
+                                           .request = PassedNumberOf(call),
                                            .in_batch = static_cast<int32_t>(command.messages.size())}};
       FULMAR_ASSIGN_OR_RETURN(RecordToSend record,
                               ToUndigestedRecord(message, limits_, now, core_.random, scratch_, records));
