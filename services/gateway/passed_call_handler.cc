@@ -106,9 +106,9 @@ void PassedCall::FindLeader() {
 }
 
 void PassedCall::Fail(const absl::Status& why) {
-  // A producer that has chosen the shard chooses again. For that it must know whether its messages may be stored.
+  // A producer that has chosen the shard chooses again.
   const bool is_chosen = method_.shard_in == ShardIn::kNothing && !target_.shard.empty();
-  if (is_chosen && absl::IsUnavailable(why)) return Refuse(tries_ == 0 ? why : errors::SlavePersistenceTimeout(why.message()));
+  if (is_chosen && absl::IsUnavailable(why)) return Refuse(why);
   const absl::Duration now = all_.clock.Steady();
   if (all_.stopping || method_.repeat == Repeat::kNo || !absl::IsUnavailable(why) || now >= patience_) return Refuse(why);
   step_ = Step::kLooking;
@@ -170,7 +170,11 @@ void PassedCall::Refuse(const absl::Status& why) {
   });
 }
 
-void PassedCall::ReplyRefusal() { Reply(common::SharedBytes(Refusal(method_, request_.view(), why_))); }
+void PassedCall::ReplyRefusal() {
+  // HaNotAvailable tells a producer that nothing is stored, so it would repeat the send without a mark, or elsewhere.
+  if (MayBeStored() && absl::IsUnavailable(why_)) why_ = errors::SlavePersistenceTimeout(why_.message());
+  Reply(common::SharedBytes(Refusal(method_, request_.view(), why_)));
+}
 
 void PassedCall::Stop() {
   if (timer_ == 0) return;  // a leader has it

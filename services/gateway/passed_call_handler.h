@@ -90,6 +90,8 @@ class PassedCall : public common::ServerReactor, public std::enable_shared_from_
   virtual absl::StatusOr<ShardsClient::Leader> Find(std::string_view last_choice) { return all_.shards.Find(target_, last_choice); }
   // Whether the call, which others have, is to begin anew now that this one leads.
   virtual bool IsConcernedBy(const ShardsClient::Leader& leader) const { return asked_.shard == leader.shard && asked_.term < leader.term; }
+  // Whether a leader may have stored this send.
+  virtual bool MayBeStored() const { return false; }
 
   // Passes the request on, with further fields in `suffix`.
   std::shared_ptr<ShardCall> PassTo(const ShardsClient::Leader& leader, absl::Duration timeout, ShardCall::Wake wake, std::string_view suffix = {});

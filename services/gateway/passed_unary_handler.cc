@@ -6,6 +6,7 @@
 #include "services/broker/edge/passing_wire.h"
 #include "services/broker/edge/wire_replies.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/status_fields.h"
 
 namespace fulmar::gateway {
 namespace {
@@ -54,7 +55,10 @@ void PassedUnary::OnShardEnd(ShardCall& shard, std::string_view name) {
   if (error.ok()) return Reply(*shard.Next());
   if (answered ? broker::wire::CodeIn(shard.front()) == apache::rocketmq::v2::SLAVE_PERSISTENCE_TIMEOUT : !shard.was_unheard()) Doubt();
   // The shard has looked in vain, and takes no more messages of the topic.
-  if (answered && broker::wire::ReasonIn(shard.front()) == Reason::kTopicOnOtherShards) doubted_shard_.clear();
+  if (answered && broker::wire::ReasonIn(shard.front()) == Reason::kTopicOnOtherShards) {
+    doubted_shard_.clear();
+    error = WithReason(std::move(error), Reason::kTopicOnOtherShards);
+  }
   Fail(error);
 }
 

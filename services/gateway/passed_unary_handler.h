@@ -20,6 +20,7 @@ class PassedUnary final : public PassedCall {
   void Ask(const ShardsClient::Leader& leader, absl::Duration timeout) override;
   void Leave() override;
   absl::StatusOr<ShardsClient::Leader> Find(std::string_view last_choice) override;
+  bool MayBeStored() const override { return !doubted_shard_.empty(); }
   void AskOne(const ShardsClient::Leader& leader, absl::Duration timeout);
   void OnShardEnd(ShardCall& shard, std::string_view name);
   // The shard that was asked last may have stored the send.

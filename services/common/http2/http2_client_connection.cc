@@ -352,7 +352,8 @@ void Http2ClientConnection::Close(const absl::Status& status) {
   if (silence_timer_ != 0) loop_.Cancel(silence_timer_);
   socket_.reset();
   EndAttempt(status);
-  for (Http2Call* const call : calls_) call->refused_ = connecting_;
+  // A request has no stream until it leaves, which is only after the server's greeting.
+  for (Http2Call* const call : calls_) call->refused_ = nghttp2_session_find_stream(session_, call->id_) == nullptr;
   while (!calls_.empty()) Remove(*calls_.back(), status);
   TellEnded();
   client_.Remove(*this);
