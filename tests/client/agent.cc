@@ -2,7 +2,8 @@
 //
 //   start      several endpoints with commas, `namespace`, `tls` {ca, certificate, key, skip_verify},
 //              `streams`, `ask_again_ms`, `client_id`, `provided` (the credentials can change);
-//              a producer: `balancer`, `weights`, `timeout_ms`, `avoid_ms`, `compress`; push: `ledger_lease_ms`,
+//              a producer: `balancer`, `weights`, `timeout_ms`, `avoid_ms`, `failover_ms`, `compress`;
+//              push: `ledger_lease_ms`,
 //              `close_in_listener` (with `hold`), `checks_held`, `threads`, `prefetch`; the kind `pull`
 //   send       `ttl_ms`, `message_id`, `channel`
 //   send_all   `messages` asynchronously, `window` at a time; answers with `results`
@@ -195,6 +196,7 @@ class Client {
     ProducerOptions options{.topics = start_.value("topics", Texts()), .balancer = BalancerOf(start_)};
     options.timeout = Millis(start_, "timeout_ms", options.timeout);
     options.retry.avoid_for = Millis(start_, "avoid_ms", options.retry.avoid_for);
+    options.retry.failover_after = Millis(start_, "failover_ms", options.retry.failover_after);
     if (start_.contains("checker")) options.checker = [this](const ReceivedMessage& half) { return Check(half); };
     if (start_.value("compress", false)) options.compression.emplace();
     producer_ = *Producer::Create(Connection(), options);

@@ -75,6 +75,7 @@ def strategies_keep_their_promises(context, agent, mode):
         producers = {
             name: Producer(agent, shards.registry.endpoint, "t", balancer=name, **options) for name in STRATEGIES
         }
+        producers["failing over"] = Producer(agent, shards.registry.endpoint, "t", failover_ms=4000, **options)
         sent = []
 
         def homes(strategy, window=COUNT):
@@ -110,10 +111,10 @@ def strategies_keep_their_promises(context, agent, mode):
         shards.c.start()
         probes = [message("t", i) for i in range(3)]
         until(
-            lambda: any(one["shard"] == "c" for one in stored(producers["round robin"], probes)), SECONDS, "c is back"
+            lambda: any(one["shard"] == "c" for one in stored(producers["failing over"], probes)), SECONDS, "c is back"
         )
         shards.c.freeze()
-        expect(homes("round robin"), [300, 300, 0], 10, "round robin with a frozen shard")
+        expect(homes("failing over"), [300, 300, 0], 10, "round robin that may leave a frozen shard")
         shards.c.process.send_signal(signal.SIGCONT)
 
         consumer = PushConsumer(agent, shards.registry.endpoint, "g", {"t": "*"})

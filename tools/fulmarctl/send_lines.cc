@@ -115,8 +115,6 @@ absl::Status SendLines(Session& session, const LinesOptions& lines, bool json) {
       .buffer = {.max_messages = lines.may_be_ordered ? 16U : 2048U}};
   if (lines.may_be_ordered) options.batch.linger = client::Duration::zero();
   options.pipeline_message_groups = false;  // so that a line that fails leaves no later one in doubt
-  options.retry.failover_after =
-      client::Duration::max();  // Only the shard that may have a line can tell that it is a repeat.
   LineTally tally;
   FULMAR_ASSIGN_OR_RETURN(client::Producer producer, ProducerOf(session, options));
   const StopSignals stop(fileno(input), [&producer] { producer.Close(std::chrono::seconds(2)); });

@@ -27,6 +27,8 @@ class Outlets {
   explicit Outlets(Session& session) : session_(session) {}
 
   void Send(const SendBatch& batch, Sent done);
+  // The answer of a call has a verdict for each message, while a stream ends at the first refusal.
+  void SendByCall(const SendBatch& batch, Sent done);
   // As far as it is known. kStream: one has stored something.
   Way WayTo(const Place& to) const;
   // The stream of Way::kStream, which takes the next batch; or 0.
@@ -56,7 +58,6 @@ class Outlets {
   static auto KeyOf(const Place& to) { return std::tie(to.topic, to.shard, to.address); }
   // Null: the batch has to go by a call.
   Stream* Write(const SendBatch& batch);
-  void SendByCall(const SendBatch& batch, Sent done);
   std::optional<bool> IsFulmar(const std::string& address) const;
   static Instant EndOfSilence(const Stream& stream);
   void EndAt(Stream& stream, Instant time);

@@ -144,13 +144,22 @@ TEST_P(ProducerTest, AMessageLeavesAShardThatStaysSilentAfterALostAnswer) {
 TEST_P(ProducerTest, AfterALostAnswerAMessageStaysWithItsShard) {
   Server server =
       Serving({.shards = {"a", "b", "c"}, .on_send = [](const Server::Batch&) { return pb::PROXY_TIMEOUT; }});
-  Producer producer = Lingering(server, {.retry = {.max_attempts = 4, .first_backoff = 1ms, .failover_after = 1h}});
+  Producer producer = Lingering(server, {.retry = {.max_attempts = 4, .first_backoff = 1ms}});
 
   EXPECT_EQ(producer.Send({"t", "x"}).status().protocol_code(), pb::PROXY_TIMEOUT);
 
   Texts shards;
   for (const Server::Batch& batch : server.state().batches) shards.push_back(batch.shard);
   EXPECT_EQ(shards, Texts(4, shards.at(0)));
+}
+
+TEST_P(ProducerTest, WithoutABalancerALostAnswerEndsTheSendIfSeveralShardsMayHaveIt) {
+  const auto first_answers = std::map<std::string, std::vector<pb::Code>>{{"SendMessage", {pb::PROXY_TIMEOUT}}};
+  const Server one = Serving({.first_answers = first_answers});
+  const Server two = Serving({.shards = {"a", "b"}, .first_answers = first_answers});
+
+  EXPECT_EQ(Lingering(one, {.balancer = nullptr}).Send({"t", "x"}).status().message(), "");
+  EXPECT_THAT(Lingering(two, {.balancer = nullptr}).Send({"t", "x"}).status().message(), HasSubstr("may have it"));
 }
 
 TEST_P(ProducerTest, ABalancerSeesTheMessageAsItWasSent) {

@@ -110,6 +110,7 @@ void TopicSender::AskForRoute() {
 void TopicSender::Follow(std::shared_ptr<const Route> route) {
   route_ = std::move(route);
   writable_.clear();
+  for (auto& [name, lane] : lanes_) lane.shard.writable = false;
   for (const Shard& shard : *route_) {
     Lane& lane = lanes_.try_emplace(shard.name, shard.name).first->second;
     lane.shard = shard;
@@ -141,7 +142,7 @@ Lane* TopicSender::HomeOf(std::string_view message_group) const {
 
 Result<Lane*> TopicSender::Choose(const PendingSend& send, Instant now) {
   if (!send.message_group.empty()) return HomeOf(send.message_group);
-  return send.stays_until > now && send.lane->shard.writable ? send.lane : Balance(send, now);
+  return send.stays_until > now ? send.lane : Balance(send, now);
 }
 
 Result<Lane*> TopicSender::Balance(const PendingSend& send, Instant now) {
@@ -196,6 +197,7 @@ bool TopicSender::Launch(Lane& lane, Lane::Track track) {
     batch.messages.push_back(send.get());
     send->was_launched = true;
     send->launched = now;
+    if (send->stays_until > now) batch.to.shard = lane.shard.name;
     if (send->open_attempts++ > 0)
       batch.first_sent_ago = std::max(batch.first_sent_ago, std::chrono::ceil<Duration>(now - send->opened));
     const Instant end = EndOfAttempt(*send, now);
@@ -207,12 +209,15 @@ bool TopicSender::Launch(Lane& lane, Lane::Track track) {
   batch.useful_for = std::min(batch.timeout, Until(latest));
   if (track == Lane::kGrouped) batch.fence = {fence_.producer, fence_.generation, lane.epoch};
   ++session_.statistics().batches;
-  Flight begun{lane, track, batch.to, now, fence_.generation, std::move(sends)};
-  outlets_.Send(batch, [this, flight = std::move(begun)](auto results) {
+  // A shard that the topic has left may have some messages of a repeat, and must say which.
+  const bool has_left_route = track != Lane::kGrouped && !lane.shard.writable;
+  Flight begun{lane, track, batch.to, now, fence_.generation, has_left_route, std::move(sends)};
+  auto land = [this, flight = std::move(begun)](auto results) {
     Land(flight, std::move(results));
     if (flight.track == Lane::kGrouped) groups_.Land(flight.sends);
     Advance();
-  });
+  };
+  has_left_route ? outlets_.SendByCall(batch, std::move(land)) : outlets_.Send(batch, std::move(land));
   return true;
 }
 
@@ -288,14 +293,25 @@ void TopicSender::Refused(const Flight& flight, const Sends& sends, const Status
   if (IsTransient(why)) {
     session_.logger().Report("an attempt to send has failed", why);
     session_.routes().Suspect(flight.to, why);
-    if (MayHaveHappened(why))
+    if (MayHaveHappened(why)) {
       for (const SendPtr& send : sends) Stay(*send, options_.retry.failover_after);
+    } else if (flight.has_left_route && StatusFields::Of(why).reason == Reason::kTopicOnOtherShards) {
+      for (const SendPtr& send : sends) send->stays_until.reset();  // The shard has looked for them in vain.
+    }
     const bool is_news = !flight.lane.IsAvoided(Now());
     flight.lane.Failed(flight.to.address, why, options_.retry.avoid_for);
     if (is_news)
       for (SendPtr& send : flight.lane.TakeWaiting()) Add(std::move(send));
   }
-  Fail(sends, why);
+  if (!IsTransient(why) || CanRepeat(flight, why)) return Fail(sends, why);
+  const Status unknown = Reworded(why, why.code(), why.message() + "; a shard that a gateway has chosen may have it");
+  for (const SendPtr& send : sends) answer_(send, Verdict::Of({unknown}));
+}
+
+// Without a balancer, only the gateway knows which of several shards may have stored the sends.
+bool TopicSender::CanRepeat(const Flight& flight, const Status& why) const {
+  return !MayHaveHappened(why) || flight.track == Lane::kGrouped || KnowsShardOf(flight) ||
+         options_.retry.failover_after < kForever;
 }
 
 void TopicSender::Fail(const Sends& sends, const Status& why) {

@@ -44,6 +44,7 @@ class TopicSender {
     Place to;
     Instant begun;
     uint64_t generation;
+    bool has_left_route;  // the lane's shard, when the flight began
     Sends sends;
   };
 
@@ -63,6 +64,7 @@ class TopicSender {
   void Land(const Flight& flight, std::optional<Result<Receipts>> answer);
   bool TakeRefusalOfFence(const Flight& flight, const Status& why) const;
   void Refused(const Flight& flight, const Sends& sends, const Status& why);
+  bool CanRepeat(const Flight& flight, const Status& why) const;
   void Fail(const Sends& sends, const Status& why);
   bool CanGoElsewhere(const PendingSend& send) const;
 

@@ -85,3 +85,21 @@ class CuttableLine(SlowLine):
     def cut(self):
         self.is_cut = True
         self._end([one for one in self._sockets if one is not self._listener])
+
+
+class LossyLine(SlowLine):
+    """Swallows what goes in the directions in `loses`, which are "requests" and "answers"."""
+
+    loses = ()
+
+    def _pass(self, source, sink, rate):
+        with contextlib.suppress(OSError):
+            while piece := source.recv(PIECE):
+                if ("answers" if rate else "requests") not in self.loses:
+                    sink.sendall(piece)
+        self._end([source, sink])
+
+    def mend(self):
+        """Breaks the connections, which lack bytes now. New ones lose nothing."""
+        self._end([one for one in self._sockets if one is not self._listener])
+        self.loses = ()

@@ -45,9 +45,9 @@ struct RetryOptions {
   // A shard that has failed is left out for so long. Then it gets one message at a time until it has stored one.
   Duration avoid_for = std::chrono::seconds(5);
   // After a refusal, a message goes to another shard at once. After a lost answer it may be stored, and only that
-  // shard would know. So it stays with the shard for this time, or half of the time that it has left.
-  // Duration::max(): until its timeout.
-  Duration failover_after = std::chrono::seconds(4);
+  // shard would know. So it stays with the shard until its timeout. If you prefer a second copy to a failed send, set
+  // a time: the message then goes to another shard after that, or after half of the time that it has left.
+  Duration failover_after = Duration::max();
 };
 
 // Bodies are compressed with zlib, as RocketMQ's own producers do it, and consumers get them unpacked.
