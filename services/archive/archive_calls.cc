@@ -183,7 +183,12 @@ void ArchiveCalls::Send(const pb::MessageQueue& queue, pb::Message message, Done
   *message.mutable_topic() = queue.topic();
   Ask(Then<pb::SendResultEntry>(std::move(done), finish),
       [this, at = AddressOf(queue), message = std::move(message)](const auto& answer) {
-        library::StoreV2(rpc_, {at}, message, answer);
+        library::StoreV2(rpc_, {at}, message, [answer](const client::Result<pb::SendResultEntry>& result) {
+          const client::Status& why = result.status();
+          if (!library::IsTransient(why) || !library::MayHaveHappened(why)) return answer(result);
+          // It counts as silence, after which a replay stops. A repeat could store a second copy.
+          answer(client::Status(client::Code::kTimeout, why.message() + "; it may be stored"));
+        });
       });
 }
 

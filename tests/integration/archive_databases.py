@@ -13,8 +13,11 @@ import threading
 import types
 
 from archive import Archive, archived, numbered, send_all, stored
-from harness import ROOT, Skip, case, check, free_address, same, until
+from harness import ROOT, Skip, case, check, free_address, port_of, same, until
 from shards import Shards
+
+# isort: split
+from slow_line import LossyLine
 
 LETTERS = "%DLQ%fulmar-archive"
 
@@ -266,6 +269,31 @@ def _(context):
 
         same(stored(server, "t"), 1200, "messages")
         until(lambda: database.bodies() == sorted(2 * sent), 60, "each message and its copy")
+
+
+@case("archive: a replay stops at a send that may be stored, instead of repeating it")
+def _(context):
+    listen = free_address()
+    with contextlib.closing(LossyLine(port_of(free_address()), port_of(listen), 1)) as line:
+        behind_line = context.server(f"--advertise={line.endpoint}", endpoint=listen)
+        with archived(context, "--archive.topics=t", server=behind_line) as (server, database, archive):
+            for topic in ("t", "again"):
+                server.ctl("topic", "create", topic, "--queues", 1)
+            send_all(server, "t", numbered("m", 3))
+            archive.once()
+            archive.set(endpoints=line.endpoint)
+            replay = ["replay", "--to", "again", "--where", "true", "--rate", "1", *archive.flags]
+            command = [context.bin / "fulmar-archive", *replay]
+            with ended(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)) as run:
+                until(lambda: stored(server, "again") >= 1, 60, "the replay begins")
+                line.loses = ["answers"]
+                with contextlib.suppress(AssertionError):  # The first message may be the one without an answer.
+                    until(lambda: stored(server, "again") >= 2, 3, "the next message is stored")
+                line.mend()
+                said = run.communicate(timeout=60)[1]
+
+            check(stored(server, "again") <= database.count(), "a message is stored twice")
+            check(run.returncode == 1 and "may be stored" in said, said)
 
 
 @case("archive: a replay keeps odd keys and priorities, and reaches topics of every type")
