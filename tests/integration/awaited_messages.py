@@ -2,7 +2,7 @@
 
 from classic_client import Client
 from classic_consumer import FIRST, Member
-from classic_group_changes import count_received
+from grpc_calls import count_received
 from harness import case, check, same, until
 from kept_messages import LARGE, QUICK, SECONDS, first_offset, outlive_retention
 from s3_servers import storage
@@ -110,15 +110,50 @@ def _(context):
     server = context.server(*QUICK)
     server.ctl("topic", "create", "t", "--queues", 1)
     server.ctl("group", "create", "g", "--mode", "broadcast")
-    classic = Member(server, "g", ["t"], "grpc")  # This is the id with which count_received calls.
+    classic = Member(server, "g", ["t"], "shared-id")
     same(classic.poll(), [])
     classic.leave()
-    same(count_received(server), 0)
+    same(count_received(server, "shared-id"), 0)
     server.ctl("send", "t", "precious")
 
     outlive_retention(server)
 
-    same(count_received(server), 1)
+    same(count_received(server, "shared-id"), 1)
+
+
+def loses_backlog_during_restart(context, new_id):
+    server = context.server(*QUICK)
+    server.ctl("topic", "create", "t", "--queues", 1)
+    server.ctl("group", "create", "g", "--mode", "broadcast")
+    stays, hangs = (Member(server, "g", ["t"], name) for name in ("stays", "hangs"))
+    same([stays.poll(), hangs.poll()], [[], []])
+    Client(server).store("t", [b"one", b"two"])
+    stays.consume(2)
+    hangs.leave()
+    hangs.socket.close()
+
+    def has_no_lag():
+        stays.heartbeat()
+        return server.json("group", "describe", "g")["lag"] == 0
+
+    until(has_no_lag, SECONDS, "only the member that stays counts")
+    outlive_retention(server)
+    until(lambda: first_offset(server, "t") == 2, SECONDS, "the messages go")
+    check("Retention removes" not in health(server), "a client that stays away raises no alarm")
+
+    same(Member(server, "g", ["t"], new_id).poll(), [])
+
+    until(lambda: "of t before g consumes them: 2 so far" in health(server), 20, "health tells the loss")
+
+
+@case("awaited: health tells what a broadcast client has lost during its restart", gate=True)
+def _(context):
+    loses_backlog_during_restart(context, "hangs")
+
+
+@case("awaited: health tells what a broadcast client has lost during a restart that gives it a new id")
+def _(context):
+    loses_backlog_during_restart(context, "successor")
 
 
 @case("awaited: dead letters and retries outlast the retention until they are handled", gate=True)

@@ -6,7 +6,7 @@ import classic_consumer as classic
 from classic_consumer import Consumer, Member
 from classic_groups import JAVA_4_9_8, QUICK_RETENTION, fill, offsets, receive, reset, rows, topic_with
 from classic_port import SUCCESS
-from grpc_calls import MESSAGING, call
+from grpc_calls import count_received
 from harness import case, free_address, same, until
 from shards import Shards
 
@@ -33,14 +33,6 @@ def pull_as_of(consumer, version, kind="TAG"):
     place = {"consumerGroup": "g", "topic": "t", "queueId": 0, "queueOffset": 0}
     consumer.send(classic.PULL, **place, maxMsgNums=32, sysFlag=0, subVersion=version, expressionType=kind)
     return consumer.pulled(0)
-
-
-def count_received(server):
-    request = {"group": {"name": "g"}, "messageQueue": {"topic": {"name": "t"}}, "batchSize": 32}
-    request |= {"invisibleDuration": "60s", "longPollingTimeout": "1s"}
-    parts, error = call(server, MESSAGING + "ReceiveMessage", request, {"x-mq-client-id": "grpc"})
-    same(error, "", "a receive")
-    return sum("message" in part for part in parts)
 
 
 def await_messages_on(shards, shard, count, *flags):
@@ -194,13 +186,13 @@ def _(context):
     shards.ctl("group", "create", "g", "--mode", "broadcast")
     for group in ("g", "stopped"):
         same(Consumer(first, group, ["t"], "classic").heartbeat().take("t"), 0)
-    same(count_received(first), 0)
+    same(count_received(first, "grpc"), 0)
     shards.ctl("topic", "update", "t", "--shards", "a,b")
     fill(added, 5)
     until(lambda: shards.places("t").get("b") == 3, 30, "the queue is no longer young")
     until(lambda: rows(added, "lag", "stopped") == [3] and rows(added, "lag") == [3, 3], 20, "they have their places")
 
-    same(count_received(added), 3, "gRPC")
+    same(count_received(added, "grpc"), 3, "gRPC")
     for group, client, start in (("g", "classic", 2), ("stopped", "classic", 2), ("g", "new", 2), ("new", "new", 5)):
         same(Consumer(added, group, ["t"], client).heartbeat().take("t"), start, f"{client} of {group}")
 

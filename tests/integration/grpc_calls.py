@@ -7,7 +7,7 @@ import os
 import shutil
 import subprocess
 
-from harness import ROOT, Skip
+from harness import ROOT, Skip, same
 
 MESSAGING = "apache.rocketmq.v2.MessagingService/"
 
@@ -41,3 +41,12 @@ def call(server, method, request, metadata, seconds=30):
         answers.append(answer)
         text = text[end:]
     return answers, error
+
+
+def count_received(server, client_id):
+    """How many messages of the topic t this client of the group g gets within a second."""
+    request = {"group": {"name": "g"}, "messageQueue": {"topic": {"name": "t"}}, "batchSize": 32}
+    request |= {"invisibleDuration": "60s", "longPollingTimeout": "1s"}
+    parts, error = call(server, MESSAGING + "ReceiveMessage", request, {"x-mq-client-id": client_id})
+    same(error, "", "a receive")
+    return sum("message" in part for part in parts)

@@ -114,6 +114,7 @@ absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic,
   const bool is_known = consumers_.Find(name, topic_id, instance->id) != nullptr;
   Subscription& own = consumers_.Ensure(group, topic, instance, when);
   own.succession->NoteReturn();
+  ReportRemovedMeanwhile(own);
   if (is_known) return &own;
 
   own.succession->came_ms_ = context_.NowMs();
@@ -121,6 +122,7 @@ absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic,
   // A client that has read the deleted topic is no newcomer, and leaves the vacant places to those who are.
   const Subscription* const taken =
       instance->deleted_topics.contains(own.topic_name()) ? nullptr : TakeVacantPlace(others, *instance);
+  if (taken != nullptr) ReportRemovedMeanwhile(*taken);
   const bool gets_all = FollowsReaderOfDeletedTopic(own, taken) || NeedsState(group, topic);
   const absl::Time since = gets_all ? absl::InfinitePast() : absl::InfiniteFuture();
   if (!others.empty()) {
@@ -133,6 +135,11 @@ absl::StatusOr<Subscription*> BroadcastStarts::Enter(Group& group, Topic& topic,
     GoBack(own, {}, nullptr, std::min(since, StartOfFirstClient(context_, group.definition, topic)));
   }
   return &own;
+}
+
+void BroadcastStarts::ReportRemovedMeanwhile(const Subscription& place) {
+  if (const uint64_t lost = std::exchange(place.succession->removed_meanwhile_, 0); lost > 0)
+    context_.observer().OnLost(place.topic_name(), place.group_name(), lost);
 }
 
 void BroadcastStarts::BeginReaderElsewhere(Subscription& own) {
@@ -221,6 +228,7 @@ void BroadcastStarts::NoteAbsences(const Places& places) {
     Succession& succession = *place->succession;
     succession.was_among_last_ = place->instance->seen_ms + times::kSeenIsStoredMs >= last_seen_ms;
     if (place->instance->here) {
+      ReportRemovedMeanwhile(*place);  // A classic client that has a place returns without Enter().
       const std::optional<int64_t> spoke_ms = clients_.SpokeMs(place->client_id());
       if (spoke_ms && spoke_ms > succession.taken_ms_) succession.NoteReturn();
     } else if (last_seen_ms == INT64_MAX && succession.counts()) {

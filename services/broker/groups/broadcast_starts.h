@@ -48,6 +48,7 @@ class BroadcastStarts {
   Places PossiblePredecessors(Places places, const Subscription* taken) const;
   // Moves a new place back to the earliest of `since`, `others` and `taken`. It inherits the attempts of `taken`.
   void GoBack(Subscription& own, const Places& others, const Subscription* taken, absl::Time since);
+  void ReportRemovedMeanwhile(const Subscription& place);
   void NoteAbsences(const Places& places);
   void ReleaseTakenPlaces(const Places& places);
 

@@ -320,9 +320,7 @@ bool Consumers::ContinueAdopted(Subscription& subscription, Queue& queue, int64_
   Restore(made, adopted->second);
   made.writes.ContinueFrom(adopted->second);
   adopted_.erase(adopted);
-  if (const uint64_t lost = PassRemovedMessages(made); lost > 0 && CountsInBacklog(subscription)) {
-    context_.observer().OnLost(subscription.topic_name(), subscription.group_name(), lost);
-  }
+  ReportRemoved(context_, subscription, PassRemovedMessages(made));
   on_restored_(made);
   return true;
 }

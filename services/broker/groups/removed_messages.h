@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "absl/time/time.h"
+#include "services/broker/groups/backlog.h"
 #include "services/broker/groups/consumers.h"
 #include "services/index/balance.h"
 
@@ -23,6 +24,17 @@ inline uint64_t PassRemovedMessages(SubscribedQueue& reader) {
   const int64_t passed = reader.progress.MoveUp(reader.queue.counters.min,
                                                 compacted ? index::Outcome::kCompacted : index::Outcome::kRemoved);
   return compacted ? 0 : static_cast<uint64_t>(passed);
+}
+
+// Tells health and the metrics of messages that the retention has removed unread. Most broadcast clients that are gone
+// never come back, so their loss is told only when they or a successor do (BroadcastStarts).
+inline void ReportRemoved(ShardContext& context, const Subscription& reader, uint64_t messages) {
+  if (messages == 0) return;
+  if (CountsInBacklog(reader)) {
+    context.observer().OnLost(reader.topic_name(), reader.group_name(), messages);
+  } else if (reader.in_use()) {
+    reader.succession->NoteRemoved(messages);
+  }
 }
 
 }  // namespace fulmar::broker

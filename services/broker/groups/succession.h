@@ -22,6 +22,8 @@ class Succession {
   // Whether its client is gone, nobody else reads the topic, and it was among the last who did.
   bool is_awaited() const { return was_among_last_ && counts(); }
   void Restore(index::Standing stored) { standing_ = stored; }
+  // The retention has removed them while its client was away. They count as lost once somebody continues here.
+  void NoteRemoved(uint64_t messages) { removed_meanwhile_ += messages; }
 
  private:
   friend class BroadcastStarts;
@@ -39,6 +41,7 @@ class Succession {
   int64_t came_ms_ = INT64_MIN;             // when its client began here, if that was under this leader
   std::optional<int64_t> taken_ms_;         // when a newcomer took it
   std::optional<int64_t> missed_since_ms_;  // when another client first read the topic without it
+  uint64_t removed_meanwhile_ = 0;
   bool was_among_last_ = false, is_unsaved_ = false;
 };
 

@@ -219,8 +219,7 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
         static_cast<uint64_t>(survivors ? MoveOverGaps(place, min, *survivors) : place.progress.MoveUp(min, how));
     if (lost > 0 && how == index::Outcome::kDropped && CountsInBacklog(reader))
       context_.observer().OnDroppedOf(reader.topic_name(), reader.group_name(), lost);
-    if (lost > 0 && how == index::Outcome::kRemoved && CountsInBacklog(reader) && !IsLook(context_, reader))
-      context_.observer().OnLost(reader.topic_name(), reader.group_name(), lost);
+    if (lost > 0 && how == index::Outcome::kRemoved && !IsLook(context_, reader)) ReportRemoved(context_, reader, lost);
     return place.progress.cursor() > cursor || place.progress.flights() < flights ? &place : nullptr;
   };
   consumers_.topic_changes().Add(queue.id.topic_id, ProgressWrite::kInBackground, std::move(move));
