@@ -39,6 +39,7 @@ All settings of the servers. You can set each of them in four ways; later rows o
 
 - `--listen`, `--metrics`, `--data`, `--advertise` and `--peers` are short for `--server.listen` and so on.
 - All servers of a cluster can use the same file. Each reads only what it needs.
+- In the paths of certificates, keys and users, `$CONFIG_DIR` stands for the folder of the file.
 - A server does not start with unknown keys or wrong values. It names all of them, each with the most similar key that exists.
 - `fulmar config --check` prints the resulting values. `fulmar config --describe --yaml` prints a file with all defaults and comments.
 

@@ -12,22 +12,33 @@ from harness import ROOT, Skip, case, check, same, until
 from procedures import Procedure, back_up
 
 USERS = "users: {operator: {secret: of-the-operator, admin: true%s}, fulmar: {secret: of-the-servers, service: true}}"
-CHOSEN_BY_TEST = ("server.listen", "server.metrics", "server.data", "server.peers", "registry.classic_address")
+SECURE_SETTINGS = {
+    "server.tls.certificate": "/etc/fulmar/tls/tls.crt",
+    "server.tls.key": "/etc/fulmar/tls/tls.key",
+    "server.tls.authority": "/etc/fulmar/tls/ca.crt",
+    "server.tls.mode": "only",
+    "security.acl": "/etc/fulmar/acl.yaml",
+}
 
 
 def settings_of_page(files):
     block = re.search(r"```yaml\n(.*?)```", (ROOT / "docs/production.md").read_text(), re.DOTALL)[1]
-    settings = dict(re.findall(r"(?m)^(\S+): (\S+)", block))
-    return [f"--{key}={files.get(value, value)}" for key, value in settings.items() if key not in CHOSEN_BY_TEST]
+    settings = SECURE_SETTINGS | dict(re.findall(r"(?m)^(\S+): (\S+)", block))
+    del settings["registry.classic_address"]  # The test has no proxy.
+    return [f"--{key}={files.get(value, value)}" for key, value in settings.items()]
 
 
 def certificate_commands():
-    """Those of the manual, for the addresses of the test's machines: one for the authority, and one for the servers."""
+    """Those of an operator with an authority of their own: one for the authority, and one for the servers."""
     if not shutil.which("openssl"):
         raise Skip("openssl is not installed")
-    page = (ROOT / "docs/security.md").read_text().replace("\\\n", "")
-    page = re.sub(r"IP:10\.0\.0\.(\d)", lambda found: f"IP:127.0.0.{int(found[1]) - 3}", page)
-    return re.findall(r"(?m)^    (openssl .*)", page)
+    request = "openssl req -x509 -newkey rsa:3072 -nodes"
+    for_servers = (
+        f"{request} -days 365 -subj /CN=fulmar -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key"
+        " -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=serverAuth,clientAuth"
+        " -addext subjectAltName=IP:127.0.0.2,IP:127.0.0.3,IP:127.0.0.4,IP:127.0.0.1"
+    )
+    return f"{request} -days 3650 -subj /CN=fulmar-authority -keyout ca.key -out ca.crt", for_servers
 
 
 def shell(context, command):

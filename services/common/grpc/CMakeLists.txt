@@ -15,7 +15,7 @@ fulmar_library(fulmar_grpc_server
     rpc_client.cc
     rpc_service.cc
     tls_certificate.cc
-  DEPS fulmar_common fulmar_http2 fulmar_security fulmar_protos fulmar::grpc fulmar::openssl)
+  DEPS fulmar_common fulmar_http2 fulmar_security fulmar_x509 fulmar_protos fulmar::grpc fulmar::openssl)
 
 fulmar_test(grpc_server_test
   SRCS

@@ -29,6 +29,8 @@ bool HasName(const TlsIdentity& identity, const std::string& host);
 absl::Status CheckSuccessor(const TlsIdentity& in_force, const TlsIdentity& next, const std::vector<std::string>& hosts, absl::Time now,
                             const std::string& certificate_file);
 
+// A new self-signed certificate with these names, and its key.
+absl::StatusOr<TlsIdentity> MakeIdentity(const std::vector<std::string>& names);
 // For servers that are to be tried out without further ado: the pair DIR/tls.crt and DIR/tls.key (mode 0600). Made when missing, and made
 // anew when it does not name one of `names` or ends within `renew_before`. Blocking; start-up only.
 absl::StatusOr<TlsIdentity> SelfSignedIdentity(const std::string& dir, const std::vector<std::string>& names,
