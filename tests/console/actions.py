@@ -213,7 +213,7 @@ def _(context):
         tab.log_in("viewer", "a-wrong-secret")
         tab.sees("The login failed.")
         tab.log_in("app", SECRET)
-        tab.sees("app needs the right view or admin")
+        tab.sees("app needs the right view, manage or admin")
         tab.log_in("viewer", SECRET)
         expect(tab.page.get_by_role("button", name="Replay or skip")).to_be_disabled()
         tab.go("messages?topic=salaries")

@@ -16,7 +16,7 @@ from harness import check
 TOPIC, GRPC_GROUP, CLASSIC_GROUP = "weather", "next-door-grpc", "next-door-classic"
 PAUSE_SECONDS = 0.5
 # Lets the neighbours into a server with a file of users.
-USER = {"app": {"secret": SECRET, "pub": ["*"], "sub": ["*"], "groups": ["*"]}}
+USER = {"app": {"secret": SECRET, "pub": ["*"], "sub": ["*"], "groups": ["*"], "create": True}}
 USERS = f"users: {json.dumps(USER)}\n"
 # Cases stop servers and take rights away. The neighbours then try again, as real clients do.
 SETBACKS = (AssertionError, OSError, ValueError, http.client.HTTPException, subprocess.TimeoutExpired)
