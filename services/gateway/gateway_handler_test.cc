@@ -696,8 +696,9 @@ TEST_F(GatewayTest, AUserMayDoAtTheShardWhatHeMayDoAnywhere) {
   const auto send = [&](const char* topic) {
     grpc::ClientContext context;
     Identify(context);
-    context.AddMetadata("x-mq-date-time", "now");
-    context.AddMetadata("authorization", security::AuthorizationHeader("app", "a-good-secret", "now"));
+    const std::string now = absl::FormatTime(absl::Now());
+    context.AddMetadata("x-mq-date-time", now);
+    context.AddMetadata("authorization", security::AuthorizationHeader("app", "a-good-secret", now));
     pb::SendMessageRequest request;
     *request.add_messages() = ExampleMessage();
     request.mutable_messages(0)->mutable_topic()->set_name(topic);

@@ -323,8 +323,9 @@ class TelemetryClient {
     if (*client != 0) context_.AddMetadata("x-mq-client-id", client);
     if (*language != 0) context_.AddMetadata("x-mq-language", language);
     if (!user.empty()) {
-      context_.AddMetadata("x-mq-date-time", "now");
-      context_.AddMetadata("authorization", security::AuthorizationHeader(user, "a-good-secret", "now"));
+      const std::string now = absl::FormatTime(absl::Now());
+      context_.AddMetadata("x-mq-date-time", now);
+      context_.AddMetadata("authorization", security::AuthorizationHeader(user, "a-good-secret", now));
     }
     context_.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(20));
     stream_ = stub.Telemetry(&context_);

@@ -7,6 +7,7 @@
 #include "services/classic/wire/json_body.h"
 #include "services/classic/wire/json_text.h"
 #include "services/common/base/errors.h"
+#include "services/common/security/audit_trail.h"
 
 namespace fulmar::classic {
 namespace {
@@ -73,10 +74,11 @@ void AnswerOnceGroupIsCurrent(const Core& core, std::string group, Reply reply) 
 }
 
 void AddAdminCall(CallTable& calls, RequestCode code, std::string_view name, CallTable::Handler handler) {
-  calls.Add(code, [name = std::string(name), handler = std::move(handler)](Call call, Reply reply) {
+  calls.Add(code, [&calls, name = std::string(name), handler = std::move(handler)](Call call, Reply reply) {
     if (const absl::Status allowed = call.caller.CheckAdmin(name); !allowed.ok())
       return std::move(reply)(ErrorAnswer(allowed));
-    if (call.caller.is_limited()) security::LogAdminCall(call.caller, name, Shown(call.request));
+    if (calls.Audits(call.caller))
+      security::AuditTrail::Log({call.caller.name(), call.session->peer().ToText(), name, Shown(call.request)});
     handler(std::move(call), std::move(reply));
   });
 }

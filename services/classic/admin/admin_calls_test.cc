@@ -99,7 +99,7 @@ class AdminCallsTest : public testing::Test {
   broker::ShardWorld world_{22};
   sim::SimExecutor loop_{world_.scheduler, "loop"};
   common::Metrics metrics_;
-  security::AccessControl access_{world_.clock, metrics_};
+  security::AccessControl access_{world_.clock, metrics_, {.allows_plaintext = true}};
   UnusedRoutes routes_;
   Clients clients_;
   broker::Traffic traffic_;

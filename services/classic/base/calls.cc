@@ -101,6 +101,7 @@ security::Caller CallTable::Admit(const Call& call) const {
                          .may_be_service = false,
                          .session_token = request.fields.Text("SecurityToken"),
                          .is_private = call.session->is_tls() || call.session->is_passed_on(),  // the registry checks
+                         .signs_time = false,
                          .awaits_keys_since = call.caller.awaits_keys_since()});
 }
 

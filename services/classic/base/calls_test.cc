@@ -87,7 +87,7 @@ TEST_F(CallsTest, GuessesOfASecretAreAnsweredInTurn) {
         std::make_shared<Session>(Host::Of("10.0.0.9", 4711), Host::Of("10.0.0.1", 8081), loop_, [](const Frame&) {});
     loop_.Invoke([&] { calls_.Serve(session, std::move(request), [&answers](const Frame&) { ++answers; }); });
   };
-  constexpr int kAtOnce = security::AccessControl::kGuessesPerSecond;
+  constexpr int kAtOnce = security::AccessOptions().guesses_per_second;
 
   call("a-good-secret", right);
   for (int i = 0; i < 5 * kAtOnce; ++i) call("another-secret", wrong);

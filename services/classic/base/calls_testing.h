@@ -54,7 +54,7 @@ class CallsTest : public testing::Test {
   sim::SimExecutor loop_{scheduler_, "loop"};
   sim::SeededRandom random_{1};
   common::Metrics metrics_;
-  security::AccessControl access_{clock_, metrics_};
+  security::AccessControl access_{clock_, metrics_, {.allows_plaintext = true}};
   broker::FakeShard shard_{loop_};
   OneShardRoutes routes_;
   Calls calls_{{.shard = shard_,
