@@ -182,12 +182,18 @@ void ShardImpl::UnlockQueues(ClientRef client, std::string group, std::vector<Qu
 void ShardImpl::SendBack(FailedMessage message, DoneStatus done) {
   When(Need::kServe, [this, message = std::move(message), done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
-    failed_messages_.SendBack(std::move(message), std::move(done));
+    definitions_.WithGroup(message.group, message.client.may_create,
+                           [this, message, done = std::move(done)](const absl::StatusOr<Group*>& group) mutable {
+                             if (!group.ok()) return std::move(done)(group.status());
+                             failed_messages_.SendBack(std::move(message), std::move(done));
+                           });
   });
 }
 
 void ShardImpl::SendBack(FailedCopy copy, DoneStatus done) {
   const uint64_t bytes = copy.record.size();
+  const std::string group = copy.group;
+  const index::MayCreate may_create = copy.client.may_create;
   auto find = [this, copy = std::move(copy), done = std::move(done)](const absl::Status& ready) mutable {
     const absl::StatusOr<MessageView> view = ready.ok() ? ParseMessageRecord(copy.record) : ready;
     if (!view.ok()) return std::move(done)(view.status());
@@ -200,7 +206,13 @@ void ShardImpl::SendBack(FailedCopy copy, DoneStatus done) {
       failed_messages_.SendBack(std::move(copy), found.value_or(FindOutcome()).messages, std::move(done));
     });
   };
-  When(Need::kServe, std::move(find), bytes);
+  auto with_group = [this, group, may_create, find = std::move(find)](const absl::Status& ready) mutable {
+    if (!ready.ok()) return find(ready);
+    definitions_.WithGroup(group, may_create, [find = std::move(find)](const absl::StatusOr<Group*>& found) mutable {
+      find(found.status());
+    });
+  };
+  When(Need::kServe, std::move(with_group), bytes);
 }
 
 absl::Status ShardImpl::CheckReader(std::string_view topic, std::string_view group) {

@@ -85,6 +85,9 @@ USES_OF_GROUPS = {
     "classic-offset": query_offset,
     "classic-save": lambda user, topic, group: Consumer(user.server, group, user=user.name).save(topic, 0)[1],
     "classic-lock": lock,
+    "classic-send-back": lambda user, topic, group: (
+        Producer(user.server, user=user.name).offer(f"%RETRY%{group}", b"x", RETRY_TOPIC=topic).remark
+    ),
     "classic-pull": lambda user, topic, group: classic(user, topic, group).pull(topic, 0).remark,
 }
 
