@@ -31,7 +31,7 @@ from scenario import SCENARIOS, Scenario  # noqa: E402
 import channel_scenarios, closing_scenarios, ecosystem_scenarios, remedy_scenarios, retry_scenarios, rolling_scenarios, signing_in_scenarios, token_scenarios, zone_scenarios  # noqa: E402,F401  pylint: disable=unused-import
 import http_scenarios, ledger_scenarios, memory_scenarios, promise_scenarios, sink_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 import classic_cluster_scenarios, classic_consuming_scenarios, classic_scenarios, classic_tool_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
-import dead_machine_scenarios, definition_scenarios, fixture_scenarios, machine_scenarios, migration_scenarios, mirror_scenarios, operator_scenarios, spring_scenarios, stream_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
+import dead_machine_scenarios, definition_scenarios, deleted_topic_scenarios, fixture_scenarios, machine_scenarios, migration_scenarios, mirror_scenarios, operator_scenarios, spring_scenarios, stream_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 from year import life  # noqa: E402
 
 LANGUAGES = ["java", "go", "node", "python", "cpp"]
