@@ -12,7 +12,7 @@ from harness import ROOT, Server, case, check, same, until
 USAGE, NOT_FOUND, NOT_ALLOWED = 2, 3, 6
 ACL = """users:
   operator: {secret: a-secret-of-the-tests, admin: true}
-  app: {secret: a-secret-of-the-tests, pub: [t], sub: [t], groups: [g]}
+  app: {secret: a-secret-of-the-tests, pub: [t], sub: [t], groups: [g], create: true}
   fulmar: {secret: a-secret-of-the-tests, service: true}
 """
 
@@ -28,6 +28,8 @@ def _(context):
     secret = json.loads(line.partition(":")[2])["secret"]
     check(len(secret) == 40 and secret not in server.ctl("acl", "new-user", "reports"), "a secret of its own")
     file = context.write("acl.yaml", ACL + line)
+    for kind, name in (("topic", "t"), ("group", "reports")):
+        server.ctl(*as_user(context, "operator"), kind, "create", name)
 
     check("reports" in server.ctl("acl", "show", file) and secret not in server.ctl("acl", "show", file), "shown")
     check(secret not in json.dumps(server.json("acl", "show", file)), "JSON")

@@ -18,7 +18,7 @@ ROLES = ("offset", "registry", "broker")
 LOGS = {"offset": "offset", "broker": "shard-0"}
 SECONDS = 90  # far more than anything takes: a test machine may be busy
 USAGE, NOT_FOUND = 2, 3
-USERS = """anonymous: {admin: true, pub: ["*"], sub: ["*"], groups: ["*"]}
+USERS = """anonymous: {admin: true, create: true, pub: ["*"], sub: ["*"], groups: ["*"]}
 users:
   fulmar: {secret: SECRET-of-the-servers, service: true}
 """

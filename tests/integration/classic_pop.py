@@ -149,7 +149,8 @@ def _(context):
 
 @case("POP: a user needs the rights for the group and the topic, and no others")
 def _(context):
-    acl = f"users: {{app: {{secret: {SECRET}, sub: [t], groups: [g, h]}}}}\nanonymous: {{pub: [t]}}"
+    acl = f"users: {{app: {{secret: {SECRET}, sub: [t], groups: [g, h], create: true}}}}\n"
+    acl += "anonymous: {pub: [t], create: true}"
     server = context.server(f"--security.acl={context.write('acl.yaml', acl)}")
     Client(server).store("t", [b"one"])
     member = Popper(server, "g", ["t", "other"], user="app")

@@ -16,7 +16,7 @@ SEND_MESSAGE, PULL_MESSAGE, HEART_BEAT, LOCK_QUEUES, CHECK_CLIENT, GET_ROUTE = 1
 SUCCESS, NOT_SUPPORTED, NO_PERMISSION = 0, 3, 16
 LARGEST = (16 << 20) - 1000  # of a body: a frame has at most 16 MiB
 SECRET = "a-secret-of-the-tests"
-ACL = f"users: {{powerless: {{secret: {SECRET}}}, app: {{secret: {SECRET}, pub: [t, DefaultCluster_REPLY_TOPIC], sub: [t], groups: [g], admin: true}}}}"
+ACL = f"users: {{powerless: {{secret: {SECRET}}}, app: {{secret: {SECRET}, pub: [t, DefaultCluster_REPLY_TOPIC], sub: [t], groups: [g], admin: true, create: true}}}}"
 # What concerns the caller's own connection only, and what names a handle that nobody has given him.
 NEEDS_NO_RIGHT = {"kUnregisterClient", "kCheckClientConfig", "kEndTransaction", "kRecallMessage"}
 

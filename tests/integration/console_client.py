@@ -16,7 +16,7 @@ USERS = f"""
 users:
   operator: {{secret: {SECRET}, admin: true, pub: [orders]}}
   viewer: {{secret: {SECRET}, view: true, sub: [orders]}}
-  app: {{secret: {SECRET}, pub: ["*"], sub: ["*"], groups: ["*"]}}
+  app: {{secret: {SECRET}, pub: ["*"], sub: ["*"], groups: ["*"], create: true}}
   office: {{secret: {SECRET}, view: true, from: [192.0.2.0/24]}}
   fulmar: {{secret: {SECRET}, service: true}}
 """

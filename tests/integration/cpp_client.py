@@ -246,7 +246,7 @@ def _(context):
     names = ["-addext", "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout", key]
     subprocess.run([*request.split(), *names], capture_output=True, check=True)
     secret = "a-secret-of-the-tests"
-    acl = f"users: {{app: {{secret: {secret}, pub: ['shop%t'], sub: ['shop%t'], groups: ['shop%g']}}}}"
+    acl = f"users: {{app: {{secret: {secret}, pub: ['shop%t'], sub: ['shop%t'], groups: ['shop%g'], create: true}}}}"
     files = {"certificate": certificate, "key": key, "authority": certificate, "mode": "mutual"}
     flags = [f"--server.tls.{name}={value}" for name, value in files.items()]
     endpoint = context.server(f"--security.acl={context.write('acl.yaml', acl)}", *flags).endpoint

@@ -14,11 +14,11 @@ from remedies import place_of
 NO_ANSWER, INCOMPLETE = 5, 7
 COMPRESSED = 1
 SUPPORT = f"""
-anonymous: {{admin: true, pub: ["*"], sub: ["*"], groups: ["*"]}}
+anonymous: {{admin: true, create: true, pub: ["*"], sub: ["*"], groups: ["*"]}}
 users:
   support: {{secret: {SECRET}, view: true, sub: [orders]}}
   stranger: {{secret: {SECRET}, view: true, sub: [other]}}
-  app: {{secret: {SECRET}, pub: ["*"], sub: ["*"], groups: ["*"]}}
+  app: {{secret: {SECRET}, pub: ["*"], sub: ["*"], groups: ["*"], create: true}}
 """
 
 

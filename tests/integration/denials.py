@@ -8,7 +8,7 @@ SECRET = console_client.SECRET
 NOT_ALLOWED = 6
 ROLES = f"""
 roles:
-  all: {{pub: ["*"], sub: ["*"], groups: ["*"], view: true}}
+  all: {{pub: ["*"], sub: ["*"], groups: ["*"], view: true, create: true}}
 users:
   operator: {{secret: {SECRET}, admin: true, roles: [all]}}
 """
@@ -76,7 +76,7 @@ def _(context):
 
 @case("denials: what looks like one denies; acl show, doctor and the log report it and patterns in vain", gate=True)
 def _(context):
-    acl = write_users(context, 'pub: ["*", "!salaries", "wages=DENY", "orders=PUB|SUB"]')
+    acl = write_users(context, 'pub: ["*", "!salaries", "wages=DENY", "orders=PUB|SUB"], create: true')
     server = context.server(f"--security.acl={acl}")
     app, operator = as_user(context, "app"), as_user(context, "operator")
 

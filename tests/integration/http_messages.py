@@ -234,7 +234,7 @@ def _(context):
 @case("http: secrets, tokens and rights count as for other clients, also over gRPC and TLS", gate=True)
 def _(context):
     with OwnIssuer(context.dir / "issuer") as issuer:
-        sender = {"secret": SECRET, "pub": ["orders"]}
+        sender = {"secret": SECRET, "pub": ["orders"], "create": True}
         server, nobody = started(context, *flags_for(context, issuer, SHOP, sender=sender), "--http.proxies=127.0.0.1")
         order = {"topic": "orders", "messages": [{"body": "x"}]}
         same(refusal(nobody.ask("send", **order)), (401, "UNAUTHORIZED"))
@@ -272,7 +272,9 @@ def _(context):
     check(not any(float(line.split()[-1]) for line in lines) and "authentication_failed" not in server.text(), lines)
     answers.append(Caller(nobody.address, "stranger").ask("send", **order))
     answers.append(Caller(nobody.address, headers={"Authorization": "Digest x"}).ask("send", **order))
-    _, anonymous = started(context, f"--security.acl={context.write('open.yaml', 'anonymous: {pub: [news]}')}")
+    _, anonymous = started(
+        context, f"--security.acl={context.write('open.yaml', 'anonymous: {pub: [news], create: true}')}"
+    )
     anonymous.send("news", "x")
     answers.append(anonymous.ask("send", **order))
     for answer in answers:

@@ -253,7 +253,7 @@ def _(context):
 
 @case("retries: behind a gateway, members need no right on the retry topic, and only admins retry", gate=True)
 def _(context):
-    trusted = f"  trusted: {{secret: {SECRET}, pub: [forbidden], sub: [forbidden], groups: [g]}}\n"
+    trusted = f"  trusted: {{secret: {SECRET}, pub: [forbidden], sub: [forbidden], groups: [g], create: true}}\n"
     acl = "--security.acl=" + str(context.write("acl.yaml", ACL + trusted))
     offset = context.server(acl, role="offset").endpoint
     gateway = context.server(

@@ -36,14 +36,14 @@ constexpr char kSecret[] = "a-secret-of-the-tests";
 constexpr char kAcl[] = R"(
 users:
   powerless: {secret: a-secret-of-the-tests}
-  app: {secret: a-secret-of-the-tests, pub: ["orders*"], sub: ["orders*"], groups: ["billing*"]}
-  other: {secret: a-secret-of-the-tests, pub: ["invoices*"], sub: ["invoices*"], groups: ["audit*"]}
+  app: {secret: a-secret-of-the-tests, pub: ["orders*"], sub: ["orders*"], groups: ["billing*"], create: true}
+  other: {secret: a-secret-of-the-tests, pub: ["invoices*"], sub: ["invoices*"], groups: ["audit*"], create: true}
   viewer: {secret: a-secret-of-the-tests, view: true}
   operator: {secret: a-secret-of-the-tests, admin: true}
   fulmar: {secret: a-secret-of-the-tests, service: true}
-  producer: {secret: a-secret-of-the-tests, pub: ["*"]}
+  producer: {secret: a-secret-of-the-tests, pub: ["*"], create: true}
   reader: {secret: a-secret-of-the-tests, sub: ["*"]}
-  consumer: {secret: a-secret-of-the-tests, sub: ["*"], groups: ["*"]}
+  consumer: {secret: a-secret-of-the-tests, sub: ["*"], groups: ["*"], create: true}
 )";
 
 // A request that is whole enough to be judged: every resource has a name, of each choice the first is taken. The shard is one that there is.
@@ -290,7 +290,7 @@ TEST_F(SecurityTest, ANewFileIsInForceWithinSecondsForWaitingReceivesTooAndABadO
   EXPECT_NE(app.Send(NewMessage("orders")), "");
   EXPECT_FALSE(absl::StrContains(server->Log(), kSecret));
 
-  Write(absl::StrCat("users: {app: {secret: ", kSecret, ", sub: [orders], groups: [billing]}}"));
+  Write(absl::StrCat("users: {app: {secret: ", kSecret, ", sub: [orders], groups: [billing], create: true}}"));
   EXPECT_TRUE(Soon([&] { return app.Send(OneOf(NewMessage("orders"))).status().code() == v2::UNAUTHORIZED; }));
   EXPECT_EQ(app.Receive(NewReceive("orders", "billing", absl::Seconds(5))).code(), v2::OK);
 }

@@ -130,7 +130,7 @@ def check_refusals(server):
 
 
 def acl_flag(context, with_user=True):
-    user = f"  streamer: {{secret: {SECRET}, pub: [t], sub: [t], groups: [g]}}\n"
+    user = f"  streamer: {{secret: {SECRET}, pub: [t], sub: [t], groups: [g], create: true}}\n"
     return f"--security.acl={context.write('acl.yaml', ACL + user * with_user)}"
 
 

@@ -16,7 +16,7 @@ from issuers.oidc_provider import OidcProvider
 from issuers.own import OwnIssuer, encoded
 
 SECRET = "a-secret-of-the-tests"
-SHOP = {"when": {"sub": "app"}, "pub": ["orders"], "sub": ["orders"], "groups": ["billing"]}
+SHOP = {"when": {"sub": "app"}, "pub": ["orders"], "sub": ["orders"], "groups": ["billing"], "create": True}
 BOSS = {"when": {"groups": "operators"}, "admin": True}
 NOT_ALLOWED = 6
 
@@ -317,7 +317,7 @@ def _(context):
 @case("quotas: all clients of a user share its quota, with a token or a secret, also through a gateway")
 def _(context):
     with OwnIssuer(context.dir / "issuer") as issuer:
-        rights = {"pub": ["orders"], "quota": {"bytes": "1KiB"}}
+        rights = {"pub": ["orders"], "create": True, "quota": {"bytes": "1KiB"}}
         flags = flags_for(context, issuer, {"when": {"sub": "app-*"}, **rights}, BOSS, old={"secret": SECRET, **rights})
         gateway, _ = cluster_with(context, issuer, flags)
         first, second, other = (
