@@ -97,7 +97,8 @@ std::string LinesOf(Account& account, const std::string& reply_topic) {
   FollowGroups(groups, pub, sub, account);
   const std::string denials = ListLine("      ", "pub", pub.denied) + ListLine("      ", "sub", sub.denied) +
                               ListLine("      ", "groups", groups.denied);
-  return absl::StrCat("  ", InQuotes(account.name), ":\n    secret: ", InQuotes(account.secret), "\n",
+  // In RocketMQ, only the brokers' settings decide whether using a name creates it.
+  return absl::StrCat("  ", InQuotes(account.name), ":\n    secret: ", InQuotes(account.secret), "\n    create: true\n",
                       account.enabled ? "" : "    enabled: false\n", account.admin ? "    admin: true\n" : "",
                       ListLine("    ", "from", account.from), ListLine("    ", "pub", pub.granted),
                       ListLine("    ", "sub", sub.granted), ListLine("    ", "groups", groups.granted),

@@ -61,6 +61,8 @@ Converted FromStored(const std::vector<StoredEntry>& entries, int32_t version = 
           .value());
 }
 
+TEST(PlainAclTest, AUserGoesOnCreatingTopicsAndGroupsByUse) { EXPECT_TRUE(FromPlain(kAccount).user->rights.create); }
+
 TEST(PlainAclTest, EachPermissionWithEachDefaultGivesTheSameRefusals) {
   const std::vector<std::string> words = {"", "DENY", "PUB", "SUB", "PUB|SUB", "SUB|PUB"};
   const auto has = [](const std::string& word, const char* part) { return word.find(part) != word.npos; };
