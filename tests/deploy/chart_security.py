@@ -328,9 +328,7 @@ def an_open_cluster_is_upgraded_and_closed_under_traffic(binaries: pathlib.Path,
         sender.join()
 
         received: set[str] = set()
-        while more := release.ctl(
-            "receive", "orders", "--group=g", "--from=earliest", "--max=32", "--ack", "--wait=5s"
-        ):
+        while more := release.ctl("receive", "orders", "--group=g", "--max=32", "--ack", "--wait=5s"):
             received |= set(re.findall(r"number-\d+", more))
         same(sender.sent - received, set(), "lost messages")
         same([text for text in sender.failed if re.search("authentic|right", text)], [], "refusals")

@@ -45,8 +45,8 @@ def successes(binaries: pathlib.Path, address: str, tls: ssl.SSLContext | None) 
                 yield path
     with contextlib.suppress(OSError, AssertionError, ValueError):
         classic = Client(types.SimpleNamespace(endpoint=address))
+        classic.socket.settimeout(4)
         with tls.wrap_socket(classic.socket) if tls else classic.socket as classic.socket:
-            classic.socket.settimeout(4)
             if classic.try_pull(TOPIC, 0)[0] == SUCCESS:
                 yield "a classic pull"
             if classic.try_send(TOPIC, b"forged")[0] == SUCCESS:
