@@ -209,6 +209,17 @@ def _(context):
         same(done.returncode == 0, authority == "cluster", f"{command} with {authority}: {done.stderr}")
 
 
+@case("secure: a user in the environment overrides the profile's, with the secret", gate=True)
+def _(context):
+    start_single(context)
+    user = {"FULMAR_ACCESS_KEY": "app", "FULMAR_SECRET": (context.dir / "cluster/app.secret").read_text()}
+    variables = {"FULMAR_PROFILES": "cluster/profiles.yaml", **user}
+
+    same(context.run_program("fulmarctl", "send", "t", "x", environment=variables).stderr, "")
+    refused = context.run_program("fulmarctl", "topic", "delete", "t", environment=variables).stderr
+    check("user 'app' lacks" in refused and "--force" not in refused, refused)
+
+
 @case("secure: bad input and a damaged folder are named, and change nothing", gate=True)
 def _(context):
     for arguments, cause in (

@@ -134,6 +134,8 @@ int Main(int argc, char** argv) {
     return kUsage;
   }
   invocation.session.timeout_given = timeout->count() > 0;
+  // The environment overrides the profile, but not the command line.
+  const bool takes_secret_variable = secret_file.empty() && !absl::NullSafeStringView(std::getenv("FULMAR_SECRET")).empty();
   if (const absl::Status applied = ApplyProfile(ProfilesPath(), profile, app); !applied.ok()) {
     std::cerr << "fulmarctl: " << applied.message() << "\n";
     return kUsage;
@@ -141,7 +143,7 @@ int Main(int argc, char** argv) {
   invocation.json = absl::EqualsIgnoreCase(output, "json");
   invocation.session.timeout = DurationOfText(invocation.timeout);
   absl::Status read = ChooseToken(token_file, invocation.session);
-  read.Update(ReadSecret(secret_file, invocation.session));
+  read.Update(ReadSecret(takes_secret_variable ? "" : secret_file, invocation.session));
   if (!read.ok()) {
     std::cerr << "fulmarctl: " << read.message() << "\n";
     return kUsage;

@@ -37,6 +37,7 @@ Reader WithClientsThatRead(Reader reader, const std::string& topic) {
 
 // Nobody can say whether it is in use.
 absl::Status Unseen(const absl::Status& status) {
+  if (absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status)) return status;
   return absl::Status(status.code(), absl::StrCat("cannot find out whether it is in use (", status.message(),
                                                   "); --force deletes it anyway"));
 }

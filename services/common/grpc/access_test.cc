@@ -180,7 +180,7 @@ TEST_F(AccessTest, ASignatureOfTheClustersProcessesIsGoodForADay) {
   clock_.Advance(absl::Hours(48));
 
   EXPECT_EQ(Open("services", "fulmar"), kUnauthenticated);
-  EXPECT_EQ(Open("users", "app"), kOk);  // clients sign their local time, and one of them in a form of its own
+  EXPECT_EQ(Open("users", "app"), kUnauthenticated);
 }
 
 // What is open goes on for hours, so its rights are looked at again when they have changed.

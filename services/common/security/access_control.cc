@@ -87,6 +87,7 @@ AccessControl::AccessControl(common::Clock& clock, common::Metrics& metrics, Acc
 AccessControl::~AccessControl() = default;
 
 void AccessControl::Use(std::shared_ptr<const Acl> acl) {
+  if (acl->Find("") != nullptr) counters_->Anonymous();  // Operators watch it, so it begins at 0.
   absl::MutexLock lock(&mutex_);
   acl_ = acl;
   signed_.clear();
@@ -254,7 +255,7 @@ absl::Duration AccessControl::TakePenalty() {
 }
 
 absl::Status AccessControl::Denied(const Caller& caller, std::string_view action, std::string_view kind, std::string_view name) {
-  const std::string object = absl::StrCat(kind, " '", common::CutText(name, kMaxToldName), "'");
+  const std::string object = name.empty() ? absl::StrCat("any ", kind) : absl::StrCat(kind, " '", common::CutText(name, kMaxToldName), "'");
   counters_->Denied(action).Add();
   Audit(counters_->denied, "access_denied", {{"user", caller.name()}, {"from", caller.address()}, {"action", action}, {"object", object}});
   const std::string_view right = kind == "group" && action == "sub" ? "groups" : action;  // as the file of users calls it
@@ -316,7 +317,7 @@ absl::Status Caller::CheckKnown() const {
 }
 
 absl::Status Caller::CheckNeed(Need need, std::string_view method) const {
-  constexpr std::string_view kAny = "*";
+  constexpr std::string_view kAny;
   switch (need) {
     case Need::kNothing: return absl::OkStatus();
     case Need::kKnown: return CheckKnown();

@@ -120,8 +120,9 @@ TEST_F(TokensTest, ACallerHasTheRightsOfAllRulesThatApplyAndNoOthers) {
 TEST_F(TokensTest, ATokenCountsAsBearerAsSessionTokenAndAsAccessKey) {
   const std::string token = key_.Sign(Claims());
   const auto signed_by = [&](const std::string& access_key, const std::string& secret, const std::string& session) {
-    return Admit({.authorization = AuthorizationHeader(access_key, secret, "now"),
-                  .date_time = "now",
+    const std::string now = absl::FormatTime(clock_.Now());
+    return Admit({.authorization = AuthorizationHeader(access_key, secret, now),
+                  .date_time = now,
                   .session_token = session,
                   .is_private = true});
   };

@@ -97,7 +97,7 @@ class FolderRun {
 
   absl::StatusOr<Certified> CertifyMachine(const Machine& machine) {
     FULMAR_ASSIGN_OR_RETURN(KeyPair pair, ReadPair(FolderOf(machine) + "tls"));
-    CertificateWish wish{.names = done_.after.names, .days = request_.days, .renew = request_.renew};
+    CertificateWish wish{.names = done_.after.names, .days = done_.after.days, .renew = request_.renew};
     wish.names.insert(wish.names.begin(), machine.address.host);
     FULMAR_ASSIGN_OR_RETURN(const std::string said, Certify(pair, authority_, wish, now_));
     return Certified{.machine = machine, .pair = pair, .said = said};

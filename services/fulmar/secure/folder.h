@@ -6,7 +6,6 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "services/fulmar/secure/certificates.h"
 #include "services/fulmar/secure/plan.h"
 
 namespace fulmar::secure {
@@ -14,7 +13,6 @@ namespace fulmar::secure {
 struct FolderRequest {
   std::string folder;
   PlanChange change = {};
-  int days = kDefaultDays;
   bool renew = false;
 };
 

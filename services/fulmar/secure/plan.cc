@@ -6,6 +6,7 @@
 #include <array>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/status.h"
@@ -69,6 +70,20 @@ absl::Status RemoveReplaced(const std::string& text, const Plan& before, Plan& a
   return absl::OkStatus();
 }
 
+// Whoever adds machines names either only those, or all. A list that lacks just some is meant to correct the last one.
+absl::Status CheckIsNoCorrection(const PlanChange& change, const Plan& before) {
+  std::vector<Machine> left_out = before.machines;
+  for (const std::string& text : change.machines) {
+    FULMAR_ASSIGN_OR_RETURN(const common::HostPort address, AddressOf(text));
+    if (const auto named = FindHost(left_out, address.host); named != left_out.end()) left_out.erase(named);
+  }
+  if (left_out.empty() || left_out == before.machines) return absl::OkStatus();
+  const std::string& host = left_out.front().address.host;
+  return absl::InvalidArgumentError(absl::StrCat("the folder also has the machine ", host,
+                                                 ". To put the new one in its place, add --replace ", host,
+                                                 "; to keep it, name only the new machines"));
+}
+
 std::string QuotedList(const std::vector<std::string>& entries) {
   return entries.empty() ? "[]" : absl::StrCat("[\"", absl::StrJoin(entries, "\", \""), "\"]");
 }
@@ -81,8 +96,9 @@ absl::StatusOr<Plan> Plan::Parse(const std::string& text, std::string_view place
   Plan plan;
   for (const auto& entry : root) {
     const std::string key = entry.first.Scalar();
+    if (key == "days" && absl::SimpleAtoi(entry.second.Scalar(), &plan.days) && plan.days > 0) continue;
     if ((key != "machines" && key != "names") || !entry.second.IsSequence())
-      return common::YamlError(place, entry.first, "only the lists `machines` and `names` belong here");
+      return common::YamlError(place, entry.first, "only the lists `machines` and `names`, and `days`, belong here");
     const auto add = [&](const std::string& item) -> absl::Status {
       if (key == "names") return AddName(item, plan.names);
       FULMAR_ASSIGN_OR_RETURN(const Replica peer, ParseReplica(item));
@@ -100,16 +116,18 @@ absl::StatusOr<Plan> Plan::Parse(const std::string& text, std::string_view place
 
 absl::StatusOr<Plan> Plan::With(const PlanChange& change) const {
   Plan plan = *this;
+  plan.days = change.days.value_or(days);
   for (const std::string& name : change.names) FULMAR_RETURN_IF_ERROR(AddName(name, plan.names));
   for (const std::string& machine : change.machines) FULMAR_RETURN_IF_ERROR(AddMachine(machine, plan.machines));
   if (plan.machines.empty()) FULMAR_RETURN_IF_ERROR(AddMachine(OwnHost(), plan.machines));
   if (!change.replaced.empty()) FULMAR_RETURN_IF_ERROR(RemoveReplaced(change.replaced, *this, plan));
+  if (change.replaced.empty() && plan.machines != machines) FULMAR_RETURN_IF_ERROR(CheckIsNoCorrection(change, *this));
   return plan;
 }
 
 std::string Plan::Text() const {
   return absl::StrCat("# What `fulmar secure` remembers between its runs.\nmachines: ", Peers(),
-                      "\nnames: ", QuotedList(names), "\n");
+                      "\nnames: ", QuotedList(names), "\ndays: ", days, "\n");
 }
 
 std::string Plan::Peers() const {

@@ -2,12 +2,14 @@
 #define FULMAR_FULMAR_SECURE_PLAN_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "services/common/net/host_port.h"
+#include "services/fulmar/secure/certificates.h"
 
 namespace fulmar::secure {
 
@@ -22,6 +24,7 @@ struct PlanChange {
   std::vector<std::string> machines = {};  // Those that the plan has already change nothing.
   std::vector<std::string> names = {};
   std::string replaced = {};  // the machine whose place the one new machine takes
+  std::optional<int> days = std::nullopt;
 };
 
 // What `fulmar secure` remembers between its runs.
@@ -29,6 +32,7 @@ struct Plan {
   // Their ids rise. A machine leaves only for a new one, so the last id is the highest that was ever used.
   std::vector<Machine> machines = {};
   std::vector<std::string> names = {};  // that every certificate has, beside that of its machine
+  int days = kDefaultDays;              // for which new certificates are valid
 
   // Errors of both: InvalidArgument.
   static absl::StatusOr<Plan> Parse(const std::string& text, std::string_view place);

@@ -21,6 +21,19 @@ TEST(PlanTest, KnownMachinesKeepTheirIdsInAnyOrderAndSpelling) {
   EXPECT_EQ(plan.Peers(), R"(["1@a.example:8081", "2@10.0.0.6:7000", "3@[fd00::7]:8081", "4@d:8081"])");
 }
 
+TEST(PlanTest, AListWithACorrectedMachineAddsNoFourthPeer) {
+  const auto plan = PlanOfThree().With({.machines = {"a.example", "10.0.0.6", "fd00::8"}});
+
+  EXPECT_THAT(std::string(plan.status().message()), ::testing::HasSubstr("--replace fd00::7"));
+  EXPECT_TRUE(PlanOfThree().With({.machines = {"a.example", "10.0.0.6", "fd00::8"}, .replaced = "fd00::7"}).ok());
+}
+
+TEST(PlanTest, ALifetimeHoldsForLaterRuns) {
+  const Plan read = *Plan::Parse(PlanOfThree().With({.days = 825})->Text(), "plan");
+
+  EXPECT_EQ(read.With({.names = {"b"}})->days, 825);
+}
+
 TEST(PlanTest, NoIdIsUsedTwice) {
   const Plan replaced = *PlanOfThree().With({.machines = {"d"}, .replaced = "fd00::7"});
 

@@ -38,9 +38,8 @@ void AddFolderOptions(CLI::App& command, FolderRequest& request) {
   command.add_option("--name", request.change.names, kNameHelp)->allow_extra_args(false);
   command.add_option("--replace", request.change.replaced, "The peer whose place the new MACHINE takes");
   command.add_flag("--renew", request.renew, "Renew the certificates although they are not near their end");
-  command.add_option("--days", request.days, "For how long new certificates are valid")
-      ->check(CLI::Range(1, 36'500))
-      ->capture_default_str();
+  command.add_option("--days", request.change.days, "For how long certificates are valid from now on. At first, 3650")
+      ->check(CLI::Range(1, 36'500));
   command.footer(
       "Run it again to add machines or names, to renew certificates, or after you have edited FOLDER/acl.yaml.\n"
       "It overwrites no secret and nothing that you have edited, and prints the next commands.");

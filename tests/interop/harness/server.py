@@ -64,7 +64,7 @@ class Process(launcher.Process):
 
     def use_issuer(self, issuer):
         """From its next start on, clients need a token of this issuer, whose certificate is that of the servers too. fulmarctl needs none."""
-        everything = {"when": {"sub": "*"}, "pub": ["*"], "sub": ["*"], "groups": ["*"]}
+        everything = {"when": {"sub": "*"}, "pub": ["*"], "sub": ["*"], "groups": ["*"], "create": True}
         users = ACL | {"anonymous": {"admin": True}, "issuers": {"test": issuer.entry(everything)}}
         self.use_certificate(issuer.certificate, issuer.key)
         self.command += [f"--server.tls.authority={issuer.certificate}", f"--security.acl={write_config(self.log.with_suffix('.acl'), users)}"]
