@@ -187,7 +187,7 @@ void AutoCreate::ResolveTopic(const std::string& name, Creation creation, UseTop
   if (creation != Creation::kAlways) {
     if (absl::Status status = index::CheckTopicName(name); !status.ok()) return std::move(use)(status);
   }
-  Waiting<UseTopic>& waiting = waiting_topics_[name];
+  WaitingForName<UseTopic>& waiting = waiting_topics_[name];
   waiting.creation = std::max(waiting.creation, creation);
   waiting.uses.push_back(std::move(use));
   if (waiting.uses.size() > 1) return;
@@ -253,7 +253,7 @@ void AutoCreate::WithGroup(const std::string& name, index::MayCreate may_create,
     return std::move(use)(group);
   }
   if (absl::Status status = index::CheckGroupName(name); !status.ok()) return std::move(use)(status);
-  Waiting<UseGroup>& waiting = waiting_groups_[name];
+  WaitingForName<UseGroup>& waiting = waiting_groups_[name];
   if (HasRight(may_create)) waiting.creation = Creation::kAsAllowed;
   waiting.uses.push_back(std::move(use));
   if (waiting.uses.size() > 1) return;

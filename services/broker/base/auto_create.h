@@ -34,6 +34,14 @@ struct ComingCopies {
 template <class Definition>
 using ComingByName = absl::btree_map<std::string, ComingCopies<Definition>>;
 
+enum class Creation { kLacksRight, kAsAllowed, kAlways };
+// The calls that wait for one unknown name.
+template <class Use>
+struct WaitingForName {
+  Creation creation = Creation::kLacksRight;  // the most that one of them may cause
+  std::vector<Use> uses;
+};
+
 // Keeps the shard's copies of topic and group definitions in step with their authority: a name that the shard does not know is asked
 // for (and made, where the switch and the caller's right allow), a change or deletion that the authority reports is written into the log. Everybody who
 // needs the same unknown name waits for one answer. Leader only.
@@ -100,12 +108,6 @@ class AutoCreate {
   void Copy(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done);
 
  private:
-  enum class Creation { kLacksRight, kAsAllowed, kAlways };
-  template <class Use>
-  struct Waiting {
-    Creation creation = Creation::kLacksRight;  // the most that one of them may cause
-    std::vector<Use> uses;
-  };
   // `pauses`: how often it may still wait for the watch to bring a deletion.
   void WithCurrentTopic(const std::string& name, int pauses, UseTopic use);
   void WithCurrentGroup(const std::string& name, int pauses, UseGroup use);
@@ -147,8 +149,8 @@ class AutoCreate {
   NameChanges names_{context_, [this] { return !coming_topics_.empty() || !coming_groups_.empty(); }};
   std::unique_ptr<index::DefinitionStore::Watch> watch_;
   bool watches_again_soon_ = false;
-  absl::btree_map<std::string, Waiting<UseTopic>> waiting_topics_;
-  absl::btree_map<std::string, Waiting<UseGroup>> waiting_groups_;
+  absl::btree_map<std::string, WaitingForName<UseTopic>> waiting_topics_;
+  absl::btree_map<std::string, WaitingForName<UseGroup>> waiting_groups_;
   ComingByName<index::TopicDefinition> coming_topics_;
   ComingByName<index::GroupDefinition> coming_groups_;
   absl::btree_set<std::string> deleted_in_use_;  // groups that wait to hear whether they have a successor
