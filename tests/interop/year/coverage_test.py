@@ -17,6 +17,7 @@ REASONS = {
         cluster access, doctor, acl show, acl ask, acl explain, acl new-user, support-bundle, completion, config, health,
         backup list, backup verify, check-bucket, self-test, mirror check, mirror status""",
     "it changes only what a server logs": "log-level",
+    "it only writes certificates, users and configuration": "secure, secure kubernetes",
     "it starts a server": "standalone, registry, broker, offset, throwaway",
     "`node replace` makes the same calls": "shard add, shard promote, shard remove, shard replace",
     "it gives up data without a copy, so the judge could demand nothing": "shard accept-loss",
@@ -56,7 +57,7 @@ def sources():
 def commands_in(page):
     """Those that do something themselves, without the program's name."""
     named = re.findall(r"^#+ fulmar(?:ctl)? (.+)$", page, re.MULTILINE)
-    groups = {name.split()[0] for name in named if " " in name} - {"backup"}
+    groups = {name.split()[0] for name in named if " " in name} - {"backup", "secure"}
     return set(named) - groups
 
 
