@@ -272,10 +272,15 @@ def _(context):
         same(bodies(delivered(paused, 1)), ["a"])
 
 
+def users_with(secret):
+    app = f"secret: {secret}, pub: [t], sub: [t], groups: [g], create: true"
+    return f"anonymous: {{admin: true}}\nusers: {{app: {{{app}}}}}"
+
+
 @on_both_protocols("status says when a secret is withdrawn, and a provider brings the new one")
 def _(context, agent):
     def allow(secret):
-        users = f"anonymous: {{admin: true}}\nusers: {{app: {{secret: {secret}, pub: [t], sub: [t], groups: [g]}}}}"
+        users = users_with(secret)
         return context.write("acl.draft", users).replace(context.dir / "acl.yaml")
 
     old, new = "the-first-secret-of-the-test", "the-second-secret-of-the-test"
@@ -300,7 +305,7 @@ def _(context, agent):
 @on_both_protocols("an acknowledgement that is refused for a wrong secret is repeated")
 def _(context, agent):
     secret = "a-secret-of-the-tests"
-    users = f"anonymous: {{admin: true}}\nusers: {{app: {{secret: {secret}, pub: [t], sub: [t], groups: [g]}}}}"
+    users = users_with(secret)
     server = context.server(f"--security.acl={context.write('acl.yaml', users)}")
     server.ctl("topic", "create", "t", "--type=fifo")
     user = {"access_key": "app", "secret": secret, "provided": True}

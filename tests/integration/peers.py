@@ -269,7 +269,7 @@ def _(context):
     port = port_of(free_address())
     replicas = f"--broker.replicas=7@127.0.0.2:{port},8@127.0.0.3:1,9@127.0.0.4:1"
 
-    broker = Server(context, replicas, role="broker", endpoint=f"0.0.0.0:{port}").launch()
+    broker = Server(context, replicas, "--security.open=true", role="broker", endpoint=f"0.0.0.0:{port}").launch()
 
     until(lambda: f'"advertised":"127.0.0.2:{port}"' in broker.text(), SECONDS, "it has found its address")
 
