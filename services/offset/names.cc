@@ -116,13 +116,14 @@ PlanResult Names::AwaitFree(Ref::Kind kind, const std::string& name) const {
   return AwaitConfirmed(*ref);
 }
 
-absl::Status Names::CheckNoTopicIsKept(const std::string& name) const {
-  if (std::ranges::none_of(host_.state.deleted().WithName(Ref::kTopic, name),
-                           [this](const Ref& ref) { return IsKept(ref); }))
-    return absl::OkStatus();
-  return errors::TopicNotFound(absl::StrCat(
-      "topic '", name, "' does not exist, because it was deleted: bring it back with `fulmarctl topic undelete ", name,
-      "`, make a new one with `fulmarctl topic create`, or free the name with `fulmarctl topic purge`"));
+absl::Status Names::CheckNoTopicWasDeleted(const std::string& name) const {
+  const std::vector<Ref> deleted = host_.state.deleted().WithName(Ref::kTopic, name);
+  if (deleted.empty() && !host_.state.RemembersPurgeOfTopic(name)) return absl::OkStatus();
+  const bool is_kept = std::ranges::any_of(deleted, [this](const Ref& ref) { return IsKept(ref); });
+  return errors::TopicNotFound(
+      absl::StrCat("topic '", name, "' does not exist, because it was deleted: ",
+                   is_kept ? absl::StrCat("bring it back with `fulmarctl topic undelete ", name, "`, or ") : "",
+                   "make a new one with `fulmarctl topic create ", name, "`"));
 }
 
 // --- Deleting and purging.
@@ -185,10 +186,12 @@ PlanResult Names::Settle(const Ref& ref, DefinitionCounters& counters) const {
   if (!host_.state.deleted().rows().contains(ref) || !Awaited(ref).empty()) return std::nullopt;
   if (IsOver(ref)) {
     const bool is_topic = ref.kind == Ref::kTopic;
+    const bool keeps_name = is_topic && host_.state.format_version() >= kFormatWithSafeDefaults;
     const Deletion deletion{.kind = is_topic ? Deletion::Kind::kTopic : Deletion::Kind::kGroup,
                             .name = index::HiddenName(ref.id),
                             .topic_id = is_topic ? static_cast<uint32_t>(ref.id) : 0,
-                            .version = host_.new_version(counters)};
+                            .version = host_.new_version(counters),
+                            .last_name = keeps_name ? ref.name : ""};
     return Planned{is_topic ? log::RecordType::kTopicDefinitionDeleted : log::RecordType::kGroupDefinitionDeleted,
                    Encode(DeletionRecord{.counters = counters, .deletion = deletion})};
   }

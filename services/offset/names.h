@@ -52,8 +52,8 @@ class Names {
 
   // Nothing if no deletion reserves the name. Errors: ResourceExhausted, if a shard is away.
   PlanResult AwaitFree(Ref::Kind kind, const std::string& name) const;
-  // TopicNotFound if a deleted topic of this name can be brought back. A client that still runs must not replace it.
-  absl::Status CheckNoTopicIsKept(const std::string& name) const;
+  // TopicNotFound if a topic of this name was deleted. A client that still runs must not replace it.
+  absl::Status CheckNoTopicWasDeleted(const std::string& name) const;
   Planned Delete(const index::TopicDefinition& topic, DefinitionCounters& counters) const;
   // Its retry topic goes with it, and comes back with it.
   Planned Delete(const index::GroupDefinition& group, DefinitionCounters& counters) const;

@@ -222,7 +222,7 @@ PlanResult OffsetCore::PlanEnsureTopic(TopicDefinition topic, size_t max, Defini
   if (state_.FindTopic(topic.name) != nullptr) return std::nullopt;
   if (topic.type == index::TopicType::kLite) FULMAR_RETURN_IF_ERROR(CheckFormatHasChannels(FormatVersionOrZero()));
   // The server makes the topics of a group again whenever it needs them.
-  if (max != SIZE_MAX && index::GroupOfTopic(topic.name).empty()) FULMAR_RETURN_IF_ERROR(names_.CheckNoTopicIsKept(topic.name));
+  if (max != SIZE_MAX && index::GroupOfTopic(topic.name).empty()) FULMAR_RETURN_IF_ERROR(names_.CheckNoTopicWasDeleted(topic.name));
   if (PlanResult wait = names_.AwaitFree(index::DeletedRef::kTopic, topic.name); !wait.ok() || wait->has_value()) return wait;
   // With those of this round that are on their way.
   if (const size_t topics = state_.GetSizes().topics + made_in_round_.topic_ids.size(); topics >= max) {

@@ -287,6 +287,11 @@ bool OffsetState::WasGroupDeleted(const GroupDefinition& group) const {
          });
 }
 
+bool OffsetState::RemembersPurgeOfTopic(const std::string& name) const {
+  const auto first = purged_topics_.lower_bound({name, 0});
+  return first != purged_topics_.end() && first->first == name;
+}
+
 uint64_t OffsetState::DeletionBefore(const GroupDefinition& group) const {
   uint64_t found = 0;
   const auto add = [&](uint64_t version) {
@@ -613,6 +618,7 @@ void OffsetState::RememberDeletion(Deletion deletion, LogPosition position) {
     uint64_t& last = last_group_deletions_[deletion.name];
     last = std::max(last, version);
   }
+  if (!deletion.last_name.empty()) purged_topics_.emplace(deletion.last_name, version);
   deletions_[version] = {std::move(deletion), position};
 }
 
@@ -620,6 +626,7 @@ void OffsetState::ForgetOldDeletions() {
   while (deletions_.size() > max_deletions_) {
     const auto last = last_group_deletions_.find(deletions_.begin()->second.value.name);
     if (last != last_group_deletions_.end() && last->second == deletions_.begin()->first) last_group_deletions_.erase(last);
+    purged_topics_.erase({deletions_.begin()->second.value.last_name, deletions_.begin()->first});
     batch_.Delete(index::DeletionKey(deletions_.begin()->first));
     deletions_.erase(deletions_.begin());
   }

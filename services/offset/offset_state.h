@@ -87,6 +87,8 @@ class OffsetState {
   // The version with which the last group of that name before this one was deleted, if that is remembered, or else 0.
   uint64_t DeletionBefore(const index::GroupDefinition& group) const;
   bool RemembersDeletionOfGroup(std::string_view name) const { return last_group_deletions_.contains(name); }
+  // Whether users knew a purged topic by this name.
+  bool RemembersPurgeOfTopic(const std::string& name) const;
 
   std::optional<Term> ClaimOf(std::string_view shard) const;
   std::vector<std::string> Shards() const;  // that were ever claimed
@@ -172,6 +174,7 @@ class OffsetState {
   DeletedTable deleted_;
   absl::btree_map<uint64_t, Held<Deletion>> deletions_;  // by version
   absl::btree_map<std::string, uint64_t> last_group_deletions_;  // by name
+  absl::btree_set<std::pair<std::string, uint64_t>> purged_topics_;  // last name and version of each in deletions_
   absl::btree_map<std::string, Held<ShardClaim>> claims_;
   index::SubscriptionTable subscriptions_;
   index::StoredFormat format_;

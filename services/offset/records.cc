@@ -13,6 +13,7 @@ using index::ByteWriter;
 
 constexpr uint8_t kFormat = 1;
 constexpr uint8_t kDrainingClaimFormat = 2;  // of a claim: the same fields
+constexpr uint8_t kNamedDeletionFormat = 2;  // of a deletion: its last name follows
 
 void WriteCounters(ByteWriter& writer, const DefinitionCounters& counters) {
   writer.U8(kFormat);
@@ -114,23 +115,26 @@ absl::StatusOr<DeletionRecord> DecodeDeletionRecord(std::string_view bytes) {
 std::string Encode(const Deletion& deletion) {
   std::string bytes;
   ByteWriter writer(bytes);
-  writer.U8(kFormat);
+  writer.U8(deletion.last_name.empty() ? kFormat : kNamedDeletionFormat);
   writer.U8(static_cast<uint8_t>(deletion.kind));
   writer.String(deletion.name);
   writer.U32(deletion.topic_id);
   writer.U64(deletion.version);
+  if (!deletion.last_name.empty()) writer.String(deletion.last_name);
   return bytes;
 }
 
 absl::StatusOr<Deletion> DecodeDeletion(std::string_view bytes) {
   ByteReader reader(bytes);
-  if (reader.U8() != kFormat) reader.Fail();
+  const uint8_t format = reader.U8();
   Deletion deletion;
   deletion.kind = static_cast<Deletion::Kind>(reader.U8());
   if (deletion.kind != Deletion::Kind::kTopic && deletion.kind != Deletion::Kind::kGroup) reader.Fail();
   deletion.name = reader.String();
   deletion.topic_id = reader.U32();
   deletion.version = reader.U64();
+  if (format == kNamedDeletionFormat) deletion.last_name = reader.String();
+  if (format != (deletion.last_name.empty() ? kFormat : kNamedDeletionFormat)) reader.Fail();
   FULMAR_RETURN_IF_ERROR(reader.Finish("deletion"));
   return deletion;
 }

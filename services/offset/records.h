@@ -31,6 +31,7 @@ struct Deletion {
   std::string name;
   uint32_t topic_id = 0;  // of a topic
   uint64_t version = 0;   // of the deletion
+  std::string last_name;  // From format version 5 on, a purged topic has the name here by which users knew it.
   friend bool operator==(const Deletion&, const Deletion&) = default;
 };
 

@@ -28,6 +28,9 @@ TEST(RecordsTest, EncodeToTheBytesThatAreOnDisk) {
   EXPECT_EQ(Hex(TopicRecord{kCounters, topic}), kCountersHex + HexOf(index::Encode(topic)));
   EXPECT_EQ(Hex(GroupRecord{kCounters, group}), kCountersHex + HexOf(index::Encode(group)));
   EXPECT_EQ(Hex(deletion), deletion_hex);
+  const Deletion named{.name = "t", .topic_id = 7, .version = 300, .last_name = "u"};
+  EXPECT_EQ(Hex(named), "02" + deletion_hex.substr(2) + "0175");
+  EXPECT_EQ(*DecodeDeletion(Encode(named)), named);
   EXPECT_EQ(Hex(DeletionRecord{.counters = kCounters, .deletion = deletion}), kCountersHex + "00" + deletion_hex);
   EXPECT_EQ(Hex(DeletionRecord{.counters = kCounters, .again = true, .deletion = deletion}),
             kCountersHex + "01" + deletion_hex);

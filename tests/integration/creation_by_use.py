@@ -1,6 +1,7 @@
 """Who creates a topic or group by using its name, and that nobody brings a deleted topic back in that way."""
 
 import json
+import shutil
 
 from classic_consumer import LOCK, QUERY_OFFSET, ROUTE, Consumer
 from classic_pop import ASSIGN, Popper
@@ -181,17 +182,34 @@ def _(context):
 
         for name, use in USES_OF_TOPICS.items():
             refusal = use(user, "t")
-            check(all(f"fulmarctl topic {way}" in refusal for way in ("undelete t", "create", "purge")), name, refusal)
+            check(all(f"fulmarctl topic {way}" in refusal for way in ("undelete t", "create t")), name, refusal)
 
         server.ctl("topic", "undelete", "t")
         same([one["body"] for one in server.receive("t", "later", 1)], ["kept"])
-        for way in ("create", "purge"):
-            server.ctl("topic", "delete", "t", "--force")
-            for deleted in server.json("topic", "deleted") if way == "purge" else []:
-                server.ctl("topic", "purge", "t", "--id", deleted["id"])
-            if way == "create":
-                server.ctl("topic", "create", "t")
-            until(lambda user=user: "'OK'" in send(user, "t"), 10, f"a send after topic {way}")
+        for flags in ([], ["--purge"]):
+            server.ctl("topic", "delete", "t", "--force", *flags)
+            until(lambda user=user: "was deleted" in send(user, "t"), 10, f"a refusal after topic delete {flags}")
+            server.ctl("topic", "create", "t")
+            until(lambda user=user: "'OK'" in send(user, "t"), 10, "a send to the new topic")
+
+
+@case("creation by use: a deleted topic stays deleted after its purge, also through a restart and a new index")
+def _(context):
+    server = context.server(HTTP, "--definitions.keep_deleted=1s")
+    server.ctl("group", "create", "g")
+    server.ctl("send", "t", "gone")
+    server.ctl("topic", "delete", "t")
+    until(lambda: server.events().count("topic_deleted_here") == 2, 15, "the shard hears of the deletion and the purge")
+
+    for loses_index in (False, True):
+        server.stop()
+        if loses_index:
+            shutil.rmtree(server.data / "offset" / "index")
+        server.start()
+        for name, use in USES_OF_TOPICS.items():
+            refusal = use(User(server, "maker"), "t")
+            check("fulmarctl topic create t" in refusal and "undelete" not in refusal, name, refusal)
+    same(names(server, "topic"), set())
 
 
 @case("creation by use: a registry with direct routes creates no topic for a classic send that the shard will refuse")
