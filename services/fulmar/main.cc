@@ -61,7 +61,7 @@ void AddRoleOptions(CLI::App& role, const std::shared_ptr<RoleArguments>& argume
   role.add_option("--data", arguments->data, "Folder for all data (server.data)");
   role.add_option("--advertise", arguments->advertise, "Address at which clients and other servers reach this process, HOST:PORT (server.advertise)");
   role.add_option("--peers", arguments->peers, "All standalone servers of a cluster, 1@HOST:PORT,2@HOST:PORT,3@HOST:PORT (server.peers)");
-  role.add_option("--config", arguments->config, "Configuration file (YAML); see fulmar config --describe")->check(CLI::ExistingFile);
+  role.add_option("--config", arguments->config, "Configuration file (YAML), by default $FULMAR_CONFIG; see fulmar config --describe")->check(CLI::ExistingFile);
   role.allow_extras();
   role.footer("You can also set each key of the configuration as a flag, such as --broker.log.segment_bytes=64MiB, or as an environment\n"
               "variable, such as FULMAR_BROKER_LOG_SEGMENT_BYTES=64MiB. `fulmar config --describe` lists all keys.");
@@ -76,7 +76,8 @@ std::unique_ptr<Config> ConfigOf(const RoleArguments& arguments, std::vector<std
   add("data", arguments.data);
   add("advertise", arguments.advertise);
   add("peers", arguments.peers);
-  return std::make_unique<Config>(arguments.config, std::move(flags));
+  const char* const named = std::getenv("FULMAR_CONFIG");
+  return std::make_unique<Config>(arguments.config.empty() && named != nullptr ? named : arguments.config, std::move(flags));
 }
 
 // For commands that work on the folder of a stopped server.

@@ -33,7 +33,7 @@ All settings of the servers. You can set each of them in four ways; later rows o
 | Way | Example |
 |---|---|
 | default | see below |
-| YAML file, given with `--config FILE` | `broker: {log: {segment_bytes: 64MiB}}` or `broker.log.segment_bytes: 64MiB` |
+| YAML file, given with `--config FILE` or the variable `FULMAR_CONFIG` | `broker: {log: {segment_bytes: 64MiB}}` or `broker.log.segment_bytes: 64MiB` |
 | environment variable | `FULMAR_BROKER_LOG_SEGMENT_BYTES=64MiB` |
 | flag | `--broker.log.segment_bytes=64MiB` |
 
