@@ -8,6 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "services/common/base/status.h"
+#include "services/common/net/loopback.h"
 
 namespace fulmar::http1 {
 namespace {
@@ -73,11 +74,11 @@ bool Guards::IsProxy(std::string_view address) const {
 Sender Guards::SenderOf(const RequestHead& head) const {
   std::vector<std::string> hops =
       absl::StrSplit(head.Header("x-forwarded-for"), absl::ByAnyChar(", \t"), absl::SkipEmpty());
-  if (hops.empty() || !IsProxy(head.peer)) return {head.peer, head.is_tls || security::IsThisMachine(head.peer)};
+  if (hops.empty() || !IsProxy(head.peer)) return {head.peer, head.is_tls || common::IsLoopbackHost(head.peer)};
   while (hops.size() > 1 && IsProxy(hops.back())) hops.pop_back();
   const std::string address = hops.back().substr(0, hops.back().find('%'));
   return {security::ParseAddress(address) ? address : "unknown",
-          head.Header("x-forwarded-proto") == "https" || security::IsThisMachine(address)};
+          head.Header("x-forwarded-proto") == "https" || common::IsLoopbackHost(address)};
 }
 
 }  // namespace fulmar::http1

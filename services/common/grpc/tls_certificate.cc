@@ -21,6 +21,7 @@
 #include "absl/time/clock.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
+#include "services/common/net/host_name.h"
 #include "services/common/security/x509.h"
 
 namespace fulmar::common {
@@ -179,8 +180,7 @@ absl::StatusOr<TlsIdentity> SelfSignedIdentity(const std::string& dir, const std
 
 std::vector<std::string> LocalNames() {
   std::vector<std::string> names = {"localhost", "127.0.0.1", "::1"};
-  char host[256] = "";
-  if (gethostname(host, sizeof host - 1) == 0 && host[0] != '\0' && std::strcmp(host, "localhost") != 0) names.emplace_back(host);
+  if (const std::string host = HostName(); !host.empty() && host != "localhost") names.push_back(host);
   return names;
 }
 

@@ -21,7 +21,8 @@ TEST(ParseHostPortTest, RefusesEverythingElseAndSaysWhy) {
 }
 
 TEST(IsLoopbackTest, ANameThatBeginsLikeSuchAnAddressIsNone) {
-  for (const char* text : {"127.0.0.1:8081", "127.3.2.1:1", "localhost:1", "[::1]:1"}) EXPECT_TRUE(IsLoopback(text)) << text;
+  for (const char* text : {"127.0.0.1:8081", "127.3.2.1:1", "localhost:1", "[::1]:1", "[::ffff:127.0.0.1]:1"})
+    EXPECT_TRUE(IsLoopback(text)) << text;
   for (const char* text : {"127.example.com:1", "127.0.0.1.example.com:1", "0.0.0.0:1", "[::]:1"})
     EXPECT_FALSE(IsLoopback(text)) << text;
 }

@@ -12,6 +12,7 @@
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
+#include "services/common/net/loopback.h"
 #include "services/common/security/audit_trail.h"
 #include "services/common/security/jwt.h"
 #include "services/common/security/tokens.h"
@@ -165,7 +166,7 @@ absl::StatusOr<std::shared_ptr<const User>> AccessControl::Authenticate(const Pr
   if (user == nullptr && access_key.empty()) return fail("no_credentials", "this server requires authentication: give the client its access key and secret");
   if (!access_key.empty()) {
     // A signature covers too little to stop its replay. The answer says nothing about the secret, so this call is no guess.
-    if (!proof.is_private && !options_.allows_plaintext && !IsThisMachine(proof.address)) {
+    if (!proof.is_private && !options_.allows_plaintext && !common::IsLoopbackHost(proof.address)) {
       seen.credentials = Caller::Credentials::kNone;
       return fail("plaintext", "users on other machines need TLS: switch it on in the client, or set security.allow_plaintext on the servers");
     }

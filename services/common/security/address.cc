@@ -24,12 +24,6 @@ std::optional<Address> ParseAddress(std::string_view text) {
   return std::nullopt;
 }
 
-bool IsThisMachine(std::string_view address) {
-  static const Network kIpv4 = *Network::Parse("127.0.0.0/8"), kIpv6 = *Network::Parse("::1");
-  const std::optional<Address> parsed = ParseAddress(address);
-  return parsed.has_value() && (kIpv4.Contains(*parsed) || kIpv6.Contains(*parsed));
-}
-
 absl::StatusOr<Network> Network::Parse(std::string_view text) {
   const size_t slash = text.find('/');
   const std::string_view host = text.substr(0, slash);

@@ -16,9 +16,6 @@ using Address = std::array<uint8_t, 16>;
 // "10.1.2.3", "::1", "fe80::1%eth0". Nothing: no address (a Unix socket).
 std::optional<Address> ParseAddress(std::string_view text);
 
-// Whether a call from this address comes over the loopback interface.
-bool IsThisMachine(std::string_view address);
-
 // "10.0.0.0/8", "fd00::/8", or one address.
 class Network {
  public:

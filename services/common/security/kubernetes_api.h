@@ -10,9 +10,6 @@
 // How a pod calls the API server of its cluster. The code is in https_get.cc.
 namespace fulmar::security {
 
-// Where Kubernetes puts the token, ca.crt and namespace of a pod's service account.
-inline constexpr char kKubernetesAccount[] = "/var/run/secrets/kubernetes.io/serviceaccount";
-
 // The request for `path`, such as "/api/v1/nodes/a", as the service account in the folder `account`.
 // Errors: Unavailable (this is no pod).
 absl::StatusOr<HttpsRequest> KubernetesRequest(const std::string& account, const std::string& path);

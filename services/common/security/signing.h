@@ -10,8 +10,7 @@
 namespace fulmar::security {
 
 // HMAC-SHA1, which is what every client of the v2 protocol signs with. The signed text is the value of the header
-// x-mq-date-time as it stands, and nothing else: clients write it in four forms and often in local time, so it is never
-// read as a time.
+// x-mq-date-time as it stands, and nothing else.
 using Mac = std::array<uint8_t, 20>;
 
 Mac Sign(std::string_view secret, std::string_view date_time);

@@ -1,7 +1,5 @@
 #include "services/fulmar/nodes/shard_tier.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <filesystem>
 #include <utility>
@@ -13,6 +11,7 @@
 #include "services/common/base/status.h"
 #include "services/common/encoding/crc32c.h"
 #include "services/common/monitoring/log.h"
+#include "services/common/net/host_name.h"
 #include "services/index/rows/keys.h"
 #include "services/log/backup/log_copy.h"
 #include "services/tier/credentials.h"
@@ -28,11 +27,9 @@ constexpr absl::Duration kFailedReadShows = absl::Seconds(70);     // an unreada
 
 // The same after a restart, and different for a copy of the data folder.
 uint32_t PlaceOfData(const ServerOptions& server) {
-  char host[256] = {};
-  if (gethostname(host, sizeof(host) - 1) != 0) host[0] = '\0';
   std::error_code ignored;
-  return common::Crc32c(
-      absl::StrCat(host, " ", server.advertise, " ", std::filesystem::weakly_canonical(server.data, ignored).string()));
+  return common::Crc32c(absl::StrCat(common::HostName(), " ", server.advertise, " ",
+                                     std::filesystem::weakly_canonical(server.data, ignored).string()));
 }
 
 absl::StatusOr<broker::ShardStatus> AwaitStatus(broker::Shard& shard) {

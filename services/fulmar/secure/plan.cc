@@ -1,15 +1,13 @@
 #include "services/fulmar/secure/plan.h"
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <array>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/status.h"
+#include "services/common/net/host_name.h"
 #include "services/common/net/loopback.h"
 #include "services/common/options/yaml_text.h"
 #include "services/common/security/x509.h"
@@ -142,10 +140,6 @@ std::vector<Machine> Plan::Without(const Plan& other) const {
   return rest;
 }
 
-std::string OwnHost() {
-  std::array<char, 256> host = {};
-  gethostname(host.data(), host.size() - 1);
-  return absl::AsciiStrToLower(host.data());
-}
+std::string OwnHost() { return absl::AsciiStrToLower(common::HostName()); }
 
 }  // namespace fulmar::secure

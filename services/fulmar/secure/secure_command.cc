@@ -4,8 +4,8 @@
 #include <memory>
 
 #include "absl/time/clock.h"
-#include "services/common/security/kubernetes_api.h"
 #include "services/fulmar/commands/interruption.h"
+#include "services/fulmar/config/process_options.h"
 #include "services/fulmar/secure/folder.h"
 #include "services/fulmar/secure/kubernetes.h"
 
@@ -27,7 +27,7 @@ CLI::App* AddKubernetesOptions(CLI::App& secure, PodRequest& request) {
   command->add_option_function<std::string>("--only", choose, "Make only the certificates, or only the users")
       ->check(CLI::IsMember({"tls", "users"}));
   command->add_option("--account", request.account, "Folder with the service account's token, ca.crt and namespace")
-      ->default_val(security::kKubernetesAccount);
+      ->default_val(ZoneOptions().kubernetes_account);
   return command;
 }
 
