@@ -106,6 +106,12 @@ def dead(cluster, machine):
     return lambda: cluster.start(machine.processes)
 
 
+def dead_after_a_reload(cluster, machine):
+    """Its clients are still with the proxy's former worker, which checks no health."""
+    cluster.proxy.reload()
+    return dead(cluster, machine)
+
+
 def cut_off(_, machine):
     machine.drop()
 
@@ -184,10 +190,10 @@ ON_THREE_MACHINES = {"languages": ALL | CLASSIC, "together": True, "own_server":
 @scenario(cluster=functools.partial(RemoteCluster, ["standalone"]), **ON_THREE_MACHINES)
 def clients_outlive_the_machine_of_a_peer(c):
     """Behind the proxy of the manual, every client goes on within 15 s, and no acknowledged message is lost."""
-    check_clients_go_on(c, dead, cut_off, frozen, with_frozen_processes, cut_off_from_servers)
+    check_clients_go_on(c, dead_after_a_reload, dead, cut_off, frozen, with_frozen_processes, cut_off_from_servers)
 
 
 @scenario(cluster=functools.partial(RemoteCluster, ["offset", "registry", "broker"]), **ON_THREE_MACHINES)
 def clients_outlive_a_machine_with_separate_services(c):
     """The same with three processes on each machine."""
-    check_clients_go_on(c, dead, cut_off, frozen)
+    check_clients_go_on(c, dead_after_a_reload, dead, cut_off, frozen)

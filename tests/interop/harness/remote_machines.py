@@ -2,7 +2,9 @@
 
 import itertools
 import os
+import re
 import shutil
+import signal
 import subprocess
 import time
 
@@ -50,6 +52,35 @@ class RemoteMachine:
         run(*self.enter, "iptables", "-w", "-F")
 
 
+class Proxy(launcher.Process):
+    """HAProxy as its systemd unit runs it: a master that starts a new worker at each reload."""
+
+    def __init__(self, directory):
+        super().__init__("haproxy", directory / "haproxy.log")
+        self.config = directory / "haproxy.cfg"
+        self.program = shutil.which("haproxy", path=f"{ROOT}/build/tools/bin:/usr/sbin:{os.environ['PATH']}")
+
+    def write(self, hosts):
+        """Puts the addresses into the shipped file, as an operator does."""
+        shipped = (ROOT / "deploy/haproxy.cfg").read_text()
+        self.config.write_text(re.sub(r"10\.0\.0\.([567])", lambda found: hosts[int(found[1]) - 5], shipped))
+
+    def start(self, *, in_pod=False):
+        variable = ["KUBERNETES_SERVICE_HOST=127.0.0.1"] if in_pod else ["-u", "KUBERNETES_SERVICE_HOST"]
+        self.spawn(["env", *variable, self.program, "-W", "-db", "-f", self.config], {})
+
+    def reload(self):
+        def workers():
+            return self.text().count("New worker")
+
+        before, deadline = workers(), time.monotonic() + START_SECONDS
+        while workers() == before:
+            if time.monotonic() > deadline:
+                raise self.error("it has not reloaded")
+            self.process.send_signal(signal.SIGUSR2)  # A master that has only just started ignores it.
+            time.sleep(0.5)
+
+
 class RemoteCluster(server.Cluster):
     """`roles` run on each machine, with the settings of docs/deploy.md. Clients know only the proxy."""
 
@@ -60,7 +91,7 @@ class RemoteCluster(server.Cluster):
         self.machines, self.processes, self.first_programs = [], [], previous or binaries
         self.environment = {}
         self.sign_in = []  # options of fulmarctl
-        self.proxy = launcher.Process("haproxy", directory / "haproxy.log")
+        self.proxy = Proxy(directory)
         directory.mkdir(parents=True)
 
     def start(self, processes=None):
@@ -73,8 +104,7 @@ class RemoteCluster(server.Cluster):
         self.await_registries()
 
     def build(self):
-        haproxy = shutil.which("haproxy", path=f"{ROOT}/build/tools/bin:/usr/sbin:{os.environ['PATH']}")
-        if not self.has_own_world or haproxy is None:
+        if not self.has_own_world or self.proxy.program is None:
             raise Skip("it needs the right to make networks, and HAProxy (tools/install-deps http)")
         number = next(_networks)
         bridge, network = f"lan{number}", f"10.77.{number}"
@@ -83,8 +113,8 @@ class RemoteCluster(server.Cluster):
         self.machines = [RemoteMachine(bridge, network, one) for one in (1, 2, 3)]
         for machine, role in itertools.product(self.machines, self.roles):
             self.add(machine, role)
-        hosts = {f"FULMAR_{machine.number}": machine.host for machine in self.machines}
-        self.proxy.spawn([haproxy, "-db", "-f", ROOT / "deploy/haproxy.cfg"], hosts)
+        self.proxy.write([machine.host for machine in self.machines])
+        self.proxy.start()
 
     def lists(self):
         def named(role, with_ids=False):
