@@ -8,11 +8,14 @@ fulmar_library(fulmar_common HOT EXCEPTIONS
     threads/event_loop.cc
     files/files.cc
     encoding/gunzip.cc
+    net/acceptor.cc
+    net/connection_limit.cc
     net/host_port.cc
     net/listening_socket.cc
     monitoring/log.cc
     system/cgroups.cc
     system/cpu_limit.cc
+    system/descriptors.cc
     system/memory_limit.cc
     monitoring/metrics.cc
     options/option_values.cc

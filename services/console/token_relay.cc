@@ -71,6 +71,11 @@ http1::Response AnswerForPage(const absl::StatusOr<security::HttpsAnswer>& answe
 
 }  // namespace
 
+TokenRelay::TokenRelay(common::Executor& loop, const security::AccessControl& access) : loop_(loop), access_(access) {
+  // The process may get no threads later.
+  if (access_.acl() != nullptr) workers_ = std::make_unique<common::PoolExecutor>("sign-in", kSignInThreads);
+}
+
 bool TokenRelay::Serves(const security::Issuer& issuer) {
   return !issuer.console_client.empty() && (!issuer.console_secret.empty() || !issuer.discovery_url.empty());
 }
@@ -93,7 +98,6 @@ void TokenRelay::PassOn(const http1::ExchangePtr& exchange, const std::string& f
   if (waiting_.size() >= kMaxWaitingSignIns)
     return refuse(absl::ResourceExhaustedError("too many sign-ins wait for their issuer; try again later"));
 
-  if (workers_ == nullptr) workers_ = std::make_unique<common::PoolExecutor>("sign-in", kSignInThreads);
   waiting_[++requests_] = exchange;
   const security::HttpsRequest request{.url = url, .authority = issuer->authority};
   workers_->Post([this, number = requests_, request, sent = *whole, secret = issuer->console_secret] {

@@ -19,13 +19,13 @@ namespace fulmar::console {
 // where the servers reach the issuer at an address of their own, whose token endpoint no browser may reach.
 // It takes the request that the page would send to the issuer's token endpoint, and adds any secret. Whoever calls
 // must bring a code with its PKCE verifier, or a refresh token, so they get no more than a public client would.
-// Owns: the threads "sign-in", from the first request on. Borrows: the loop, which has stopped before this is
+// Owns: the threads "sign-in", if the server has users. Borrows: the loop, which has stopped before this is
 // destroyed, and `access`. Threads: the loop's.
 class TokenRelay {
  public:
   static constexpr std::string_view kPath = "/session/token";  // with ?issuer=NAME
 
-  TokenRelay(common::Executor& loop, const security::AccessControl& access) : loop_(loop), access_(access) {}
+  TokenRelay(common::Executor& loop, const security::AccessControl& access);
   ~TokenRelay() { stops_ = true; }
 
   // Whether the page must fetch the tokens of this issuer here.

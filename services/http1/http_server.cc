@@ -192,6 +192,7 @@ class HttpServer::Connection final : public Exchange,
     head_.peer = peer_;
     head_.is_tls = socket_->is_tls();
     omits_body_ = head_.method == "HEAD";
+    if (!socket_->refusal().ok()) return Fail(socket_->refusal(), 429);
     Enter(State::kHandling, kHandlerTime);
     server_.handler_(shared_from_this());
   }

@@ -1,13 +1,12 @@
 #include "services/http1/metrics_server.h"
 
 #include <sys/epoll.h>
-#include <sys/socket.h>
 
-#include <cerrno>
 #include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
 #include "services/common/net/host_port.h"
 #include "services/common/net/listening_socket.h"
@@ -29,7 +28,7 @@ HttpServer::Options OptionsOfMetrics() {
           .idle_time = absl::Minutes(5),
           .max_held_bytes = size_t{256} << 20,
           .small_bytes = size_t{64} << 10,
-          .max_connections = 100};
+          .max_connections = MetricsServer::kMaxConnections};
 }
 
 }  // namespace
@@ -59,10 +58,10 @@ absl::StatusOr<std::unique_ptr<MetricsServer>> MetricsServer::Start(const std::s
 }
 
 void MetricsServer::OnReady(uint32_t /*events*/) {
-  common::Fd fd(accept4(socket_.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
-  if (fd.valid()) {
-    http_.Add(std::make_unique<common::Socket>(std::move(fd), nullptr), nullptr);
-  } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
+  common::Acceptor::Accepted accepted = acceptor_.Accept(socket_);
+  if (accepted.fd.valid()) {
+    http_.Add(std::make_unique<common::Socket>(std::move(accepted.fd), nullptr), std::move(accepted.loan));
+  } else if (IsShortageErrno(accepted.error)) {
     // The loop would report the waiting connection again at once.
     loop_.Change(socket_.get(), 0, *this);
     loop_.After(absl::Seconds(1), [this] { loop_.Change(socket_.get(), EPOLLIN, *this); });

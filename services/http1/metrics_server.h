@@ -9,6 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "services/common/monitoring/metrics.h"
+#include "services/common/net/acceptor.h"
 #include "services/common/system/fd.h"
 #include "services/common/threads/event_loop.h"
 #include "services/http1/http_server.h"
@@ -23,6 +24,8 @@ namespace fulmar::http1 {
 // Borrows: `metrics` and what the functions look at; both outlive it. The functions are called on that thread.
 class MetricsServer final : private common::Watcher {
  public:
+  static constexpr int kMaxConnections = 100;
+
   using Health = std::function<absl::Status()>;
   using Note = std::function<std::string()>;
 
@@ -45,6 +48,7 @@ class MetricsServer final : private common::Watcher {
 
   const common::Fd socket_;
   const int port_;
+  common::Acceptor acceptor_;
   const common::Metrics& metrics_;
   const Health health_;
   const Note note_;

@@ -35,6 +35,9 @@ enum class Reason : uint8_t {
   kIssuerAway,
   kRightsDoubtful,
   kFileRefused,
+  kLogDamaged,
+  kShortage,  // The process lacks file descriptors or memory.
+  kCrowded,   // The process has as many connections as it admits.
   // These never leave the program that makes them, and have no name.
   kPlaintextUnanswered,  // A server that was called without TLS has not answered.
   kRangeBeyondObject,    // Object storage has none of the bytes that a read asks for.
@@ -74,6 +77,9 @@ inline constexpr auto kReasonNames = std::to_array<std::pair<Reason, std::string
     {Reason::kIssuerAway, "issuer_away"},
     {Reason::kRightsDoubtful, "rights_doubtful"},
     {Reason::kFileRefused, "file_refused"},
+    {Reason::kLogDamaged, "log_damaged"},
+    {Reason::kShortage, "shortage"},
+    {Reason::kCrowded, "crowded"},
 });
 
 // Returns an empty text for a reason without a name.

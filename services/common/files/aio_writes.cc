@@ -5,6 +5,7 @@
 #include <linux/magic.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/vfs.h>
@@ -23,6 +24,13 @@ namespace {
 // One log has one write under way; a process has few logs.
 constexpr unsigned kMostWrites = 64;
 constexpr long kXfsMagic = 0x58465342;
+
+// Whether the file takes single blocks past the page cache. A kernel before 6.1 does not say, and is believed to.
+bool TakesBlocks(const Fd& fd) {
+  struct statx about = {};
+  if (statx(fd.get(), "", AT_EMPTY_PATH, STATX_DIOALIGN, &about) != 0 || (about.stx_mask & STATX_DIOALIGN) == 0) return true;
+  return about.stx_dio_offset_align <= kBlockBytes && about.stx_dio_mem_align <= kBlockBytes;
+}
 
 }  // namespace
 
@@ -65,6 +73,7 @@ std::unique_ptr<AsyncFile> AioWrites::Open(const std::string& path) {
   struct statfs system = {};
   if (!fd.valid() || fstatfs(fd.get(), &system) != 0) return nullptr;
   if (system.f_type != EXT4_SUPER_MAGIC && system.f_type != kXfsMagic) return nullptr;
+  if (!TakesBlocks(fd)) return nullptr;
   return std::make_unique<AioFile>(*this, std::move(fd), path);
 }
 

@@ -24,7 +24,8 @@ class AioWrites final : public AsyncWrites, private Watcher {
   AioWrites(const AioWrites&) = delete;
   AioWrites& operator=(const AioWrites&) = delete;
 
-  // Null without kernel support, and on file systems that are not known to leave the caller alone (ext4 and XFS do).
+  // Null without kernel support, on file systems that are not known to leave the caller alone (ext4 and XFS do), and on disks whose sectors are
+  // larger than kBlockBytes.
   std::unique_ptr<AsyncFile> Open(const std::string& path) override;
 
  private:

@@ -16,8 +16,8 @@ namespace fulmar::common {
 // An open file that is written while no thread waits. It shares its bytes with every File of the same path; only one of them writes at a time.
 class AsyncFile {
  public:
-  // On any thread, and never from within Write(). Errors as File's; after one the range is undefined. After ResourceExhausted it may be written again,
-  // all of it: the disk had no room, and may have later. Any other error is final.
+  // On any thread, and never from within Write(). Errors as File's; after one the range is undefined. After a full disk or a shortage,
+  // all of it may be written again. Any other error is final.
   using Done = absl::AnyInvocable<void(absl::Status) &&>;
 
   virtual ~AsyncFile() = default;  // with no write under way

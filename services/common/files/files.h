@@ -17,8 +17,8 @@ namespace fulmar::common {
 inline constexpr size_t kBlockBytes = 4096;
 
 // One open file. Calls block. Threads: PRead from any, the others from one thread at a time.
-// Errors: NotFound, AlreadyExists, ResourceExhausted (ENOSPC, EDQUOT), DataLoss (EIO), PermissionDenied, else Unknown;
-// the text names the path, the call and errno. A short PRead at the end of the file returns what is there.
+// Errors: NotFound, AlreadyExists, ResourceExhausted (ENOSPC, EDQUOT), DataLoss (EIO), PermissionDenied,
+// Unavailable (a shortage, see base/shortage.h), else Unknown; the text names the path, the call and errno. A short PRead at the end of the file returns what is there.
 class File {
  public:
   virtual ~File() = default;  // closes
@@ -28,7 +28,7 @@ class File {
   // PWrite() of whole blocks, past the page cache where the file system can: nothing is copied there, and a later Sync() has less to do. Their
   // address, their size and `offset` are multiples of kBlockBytes.
   virtual absl::Status PWriteBlocks(uint64_t offset, std::string_view blocks) = 0;
-  // fdatasync. After an error the unsynced bytes may be lost, and a retry would not say so. After ResourceExhausted: write them again first.
+  // fdatasync. After an error the unsynced bytes may be lost, and a retry would not say so. After a full disk or a shortage: write them again first.
   virtual absl::Status Sync() = 0;
   virtual absl::Status Truncate(uint64_t size) = 0;
   // Writes `size` zeros at `offset`, both multiples of kBlockBytes, as PWriteBlocks() does, and syncs them: real blocks and not a hole, so that later
@@ -62,7 +62,7 @@ class Files {
   // Makes creations, removals and renames inside `dir` durable.
   virtual absl::Status SyncDir(const std::string& dir) = 0;
   virtual absl::StatusOr<uint64_t> FreeBytes(const std::string& dir) = 0;
-  // Holds an exclusive lock on `path` (created if missing) while the result lives. Unavailable: someone else has it.
+  // Holds an exclusive lock on `path` (created if missing) while the result lives. Unavailable, unless it is a shortage: someone else has it.
   virtual absl::StatusOr<std::unique_ptr<File>> Lock(const std::string& path) = 0;
 };
 

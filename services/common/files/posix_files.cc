@@ -13,6 +13,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
 #include "services/common/files/posix_file.h"
 
@@ -57,7 +58,7 @@ absl::Status FileError(int error, std::string_view call, std::string_view path) 
     case EACCES:
     case EPERM:
     case EROFS: return absl::PermissionDeniedError(text);
-    default: return absl::UnknownError(text);
+    default: return IsShortageErrno(error) ? ShortageError(text) : absl::UnknownError(text);
   }
 }
 

@@ -12,6 +12,9 @@ inline constexpr char kToRegistry[] = "fulmar-to-registry";
 inline constexpr char kToBroker[] = "fulmar-to-broker";
 inline constexpr char kToOffset[] = "fulmar-to-offset";
 
+// Whether a call with this user-agent says that it comes from another server.
+inline bool NamesAddressee(std::string_view user_agent) { return user_agent.starts_with("fulmar-to-"); }
+
 // Who keeps the log of this name.
 inline const char* AddresseeOfLog(std::string_view log) { return log == "offset" ? kToOffset : kToBroker; }
 

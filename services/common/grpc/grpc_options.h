@@ -1,9 +1,11 @@
 #ifndef FULMAR_COMMON_GRPC_GRPC_OPTIONS_H_
 #define FULMAR_COMMON_GRPC_GRPC_OPTIONS_H_
 
+#include <climits>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -11,6 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "services/common/http2/tls_context.h"
+#include "services/common/net/connection_limit.h"
 #include "services/common/security/access_control.h"
 
 namespace fulmar::common {
@@ -23,7 +26,9 @@ struct GrpcServerOptions {
   TlsMode tls = TlsMode::kPlaintextOnly;
   TlsIdentity identity;                   // for all but kPlaintextOnly; with an authority for kMutual
   absl::Duration first_byte_timeout = absl::Seconds(5);  // a connection silent for so long is closed, and one whose TLS takes longer
-  int max_connections = 20'000;           // further ones are closed at once
+  int max_connections = INT_MAX;          // of this port
+  std::shared_ptr<ConnectionLimit> limit = nullptr;  // of all ports together; null: none
+  int extra_connections = 0;              // beyond these limits, as Listener says; further ones are closed at once
   int loops = 1;                          // among which the connections are dealt
   int max_receive_message_bytes = 64 << 20;
   size_t max_held_bytes = SIZE_MAX;       // of memory for its clients, as Http2Server::Options says; one request has at most a quarter of it

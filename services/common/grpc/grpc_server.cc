@@ -103,18 +103,22 @@ absl::Status GrpcServer::BorrowPort(const std::string& address) {
   return absl::OkStatus();
 }
 
-absl::Status GrpcServer::AlsoListenOn(const std::string& address) {
+GrpcServerOptions GrpcServer::OptionsOfFurtherPort(const std::string& address) const {
   GrpcServerOptions options = options_;
   options.listen = address;
-  FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<Listener> listener, Listener::Bind(options, metrics_));
+  options.extra_connections = std::min(options.extra_connections, kExtrasOfFurtherPort);
+  return options;
+}
+
+absl::Status GrpcServer::AlsoListenOn(const std::string& address) {
+  FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<Listener> listener, Listener::Bind(OptionsOfFurtherPort(address), metrics_));
   more_listeners_.push_back(std::move(listener));
   return absl::OkStatus();
 }
 
 absl::StatusOr<Listener*> GrpcServer::ListenForHttp1(const std::string& address, int max_connections) {
-  GrpcServerOptions options = options_;
+  GrpcServerOptions options = OptionsOfFurtherPort(address);
   options.on_refused = nullptr;  // browsers break off handshakes all the time
-  options.listen = address;
   options.max_connections = max_connections;
   options.http_version = HttpVersion::k1;
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<Listener> listener, Listener::Bind(options, metrics_));

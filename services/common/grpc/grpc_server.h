@@ -27,6 +27,9 @@ namespace fulmar::common {
 // Threads: everything from the thread that made it, except SetServing() from any.
 class GrpcServer {
  public:
+  // Other servers and operators use the first port. Each further one needs only so many extra connections, to tell clients why it refuses them.
+  static constexpr int kExtrasOfFurtherPort = 4;
+
   // Binds the port, so that its number is known and a conflict is found first; nothing is accepted yet. Errors as Listener::Bind;
   // InvalidArgument for TLS without a certificate.
   static absl::StatusOr<std::unique_ptr<GrpcServer>> Create(GrpcServerOptions options, Metrics& metrics);
@@ -49,7 +52,7 @@ class GrpcServer {
   absl::Status AlsoListenOn(const std::string& address);
   // Before Start(): a port for HTTP/1.1 with the TLS settings and certificates of this server. The server owns it, and the caller starts
   // and stops it. Errors as Listener::Bind().
-  absl::StatusOr<Listener*> ListenForHttp1(const std::string& address, int max_connections);
+  absl::StatusOr<Listener*> ListenForHttp1(const std::string& address, int max_connections = INT_MAX);
   // Health says NOT_SERVING for everything until told otherwise.
   absl::Status Start();
   // "" is the server as a whole. Services without a word of their own are unknown to health.
@@ -95,6 +98,7 @@ class GrpcServer {
 
   GrpcServer(GrpcServerOptions options, Metrics& metrics, std::unique_ptr<Listener> listener);
   PerLoop<Part> MakeParts();
+  GrpcServerOptions OptionsOfFurtherPort(const std::string& address) const;
   void AddToEachLoop(const RpcService& service);
   void Deal(std::unique_ptr<Socket> socket, std::shared_ptr<void> counted);
   void WaitForCalls(absl::Duration patience);

@@ -18,9 +18,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/net/listening_socket.h"
+#include "services/common/system/descriptors.h"
 #include "services/common/system/system_clock.h"
 
 namespace fulmar::common {
@@ -63,7 +65,7 @@ struct Listener::Counters {
   }
   Gauge& open;
   Counter &plaintext, &tls, &silent, &plaintext_refused, &tls_refused, &handshake, &certificate, &full;
-  std::atomic<int> connections{0};
+  std::atomic<int> connections{0}, extras{0};
 };
 
 absl::StatusOr<std::unique_ptr<Listener>> Listener::Bind(const GrpcServerOptions& options, Metrics& metrics) {
@@ -159,37 +161,56 @@ int Listener::EpollTimeoutMs() const {
 void Listener::AcceptAll() {
   // Not without end: others are waiting for the peek. What is left wakes us again.
   for (int i = 0; i < 64; ++i) {
-    const int fd = accept4(socket_.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
-    if (fd >= 0) {
-      Take(Fd(fd));
+    Acceptor::Accepted accepted = acceptor_.Accept(socket_);
+    if (accepted.fd.valid()) {
+      Take(std::move(accepted));
       continue;
     }
-    if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
-      FULMAR_LOG_EVERY(kLogPeriod, kError, "accept_failed", {{"error", std::strerror(errno)}, {"connections", counters_->connections.load()}});
+    if (IsShortageErrno(accepted.error)) {
+      FULMAR_LOG_EVERY(kLogPeriod, kError, "accept_failed", {{"error", DescribeShortage(accepted.error)}, {"connections", counters_->connections.load()}});
       accept_again_ = SystemClock().Steady() + kAcceptPause;
       Watch(epoll_, socket_.get(), kSocketId, 0, EPOLL_CTL_MOD);
     }
-    if (errno != EINTR && errno != ECONNABORTED) return;
+    if (accepted.error != EINTR && accepted.error != ECONNABORTED) return;
   }
 }
 
-void Listener::Take(Fd fd) {
-  if (counters_->connections >= options_.max_connections) {
+absl::Status Listener::Enter() {
+  if (counters_->connections >= options_.max_connections)
+    return errors::TooManyRequests(absl::StrCat("this port already has ", options_.max_connections, " connections"));
+  return options_.limit == nullptr ? absl::OkStatus() : options_.limit->Enter();
+}
+
+bool Listener::MakeRoomForExtra() {
+  while (!extras_.empty() && !connections_.contains(extras_.front())) extras_.pop_front();
+  if (counters_->extras < options_.extra_connections) return true;
+  return !extras_.empty() && connections_.erase(extras_.front()) == 1;
+}
+
+void Listener::Cut(const absl::Status& why, int fd) const {
+  if (options_.on_refused) options_.on_refused(why, PeerOf(fd));
+}
+
+void Listener::Take(Acceptor::Accepted accepted) {
+  const int raw = accepted.fd.get();
+  absl::Status refusal = accepted.shortage.ok() ? Enter() : WithReason(errors::TooManyRequests(accepted.shortage.message()), Reason::kShortage);
+  if (!refusal.ok()) {
     counters_->full.Add();
-    FULMAR_LOG_EVERY(kLogPeriod, kWarn, "connection_refused", {{"reason", "too many connections"}, {"max", options_.max_connections}, {"peer", PeerOf(fd.get())}});
-    if (options_.on_refused) options_.on_refused(errors::TooManyRequests(absl::StrCat("the server already has ", options_.max_connections, " connections")), PeerOf(fd.get()));
-    return;
+    FULMAR_LOG_EVERY(kLogPeriod, kWarn, "connection_refused", {{"reason", "too many connections"}, {"why", refusal}, {"peer", PeerOf(raw)}});
+    if (!MakeRoomForExtra()) return Cut(refusal, raw);
   }
-  ++counters_->connections;
+  std::atomic<int>& count = refusal.ok() ? counters_->connections : counters_->extras;
+  ++count;
   counters_->open.Add(1);
-  std::shared_ptr<void> counted(counters_.get(), [counters = counters_](void*) {
-    --counters->connections;
+  std::shared_ptr<void> counted(&count, [counters = counters_, limit = refusal.ok() ? options_.limit : nullptr, loan = std::move(accepted.loan)](std::atomic<int>* its) {
+    --*its;
     counters->open.Add(-1);
+    if (limit != nullptr) limit->Leave();
   });
   const uint64_t id = ++last_id_;
-  const int raw = fd.get();
+  if (!refusal.ok()) extras_.push_back(id);
   const absl::Duration due = SystemClock().Steady() + options_.first_byte_timeout;
-  connections_[id] = {.fd = std::move(fd), .socket = nullptr, .counted = std::move(counted), .due = due};
+  connections_[id] = {.counted = std::move(counted), .fd = std::move(accepted.fd), .socket = nullptr, .refusal = std::move(refusal), .due = due};
   due_.emplace_back(due, id);
   Watch(epoll_, raw, id, EPOLLIN | EPOLLRDHUP | EPOLLONESHOT);
 }
@@ -218,6 +239,7 @@ void Listener::OnFirstByte(uint64_t id, Connection& connection) {
   const int on = 1;
   setsockopt(connection.fd.get(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   connection.socket = std::make_unique<Socket>(std::move(connection.fd), tls ? AcceptTls() : nullptr);
+  connection.socket->set_refusal(connection.refusal);
   if (!tls) return AskProtocol(id, connection);
   connection.due = SystemClock().Steady() + options_.first_byte_timeout;
   due_.emplace_back(connection.due, id);
@@ -245,7 +267,11 @@ void Listener::AskProtocol(uint64_t id, Connection& connection) {
   switch (const int first = connection.socket->PeekByte()) {
     case Socket::kNothingYet: return WatchOnce(id, connection);
     case Socket::kEnded: return static_cast<void>(connections_.erase(id));
-    default: return HandOver(id, first < kAboveClassicFrames ? on_classic_ : on_connection_);
+    default:
+      if (first >= kAboveClassicFrames) return HandOver(id, on_connection_);
+      if (connection.refusal.ok()) return HandOver(id, on_classic_);
+      Cut(connection.refusal, connection.socket->fd());
+      connections_.erase(id);
   }
 }
 

@@ -18,6 +18,7 @@
 #include "services/common/http2/socket.h"
 #include "services/common/http2/tls_context.h"
 #include "services/common/monitoring/metrics.h"
+#include "services/common/net/acceptor.h"
 #include "services/common/net/host_port.h"
 #include "services/common/system/fd.h"
 
@@ -30,6 +31,10 @@ namespace fulmar::common {
 //   accept ─► watched ──first byte 0x16──► TLS handshake ──► first byte 0 ─► on_classic()
 //                │    ──any other byte─────────────────────►  any other ───► on_connection()
 //                └─ nothing for first_byte_timeout, or not allowed ─► closed
+//
+// Beyond the limits of connections, and without file descriptors, it still takes a few *extra* ones, whose sockets have a refusal(). Whoever gets
+// such a socket serves other servers, health checks and operators on it, and tells clients why they are refused. The classic protocol has no way
+// to say that, so those connections are closed. When all extra places are taken, the oldest connection that has not been handed over makes room.
 //
 // Owns:    the listening socket, the thread, connections that have not been handed over. Borrows: the metrics.
 class Listener {
@@ -60,9 +65,10 @@ class Listener {
 
  private:
   struct Connection {
+    std::shared_ptr<void> counted;   // first, so that it ends after the descriptor
     Fd fd;                           // until its first byte has come
     std::unique_ptr<Socket> socket;  // then, while TLS is being agreed on
-    std::shared_ptr<void> counted;
+    absl::Status refusal;            // not OK: it is an extra one
     absl::Duration due;              // for its next step
     bool is_agreed = false;          // on the keys of TLS, or it has none
   };
@@ -72,7 +78,11 @@ class Listener {
   void Run();
   void AcceptAll();
   void GiveBack();
-  void Take(Fd fd);
+  void Take(Acceptor::Accepted accepted);
+  // Counts a connection against the limits. An error says which one is reached.
+  absl::Status Enter();
+  bool MakeRoomForExtra();
+  void Cut(const absl::Status& why, int fd) const;
   void OnReady(uint64_t id);
   SslPtr AcceptTls();
   void OnFirstByte(uint64_t id, Connection& connection);
@@ -97,6 +107,8 @@ class Listener {
   // Of the thread only. Ids, not descriptors, name connections: numbers of descriptors are used again at once.
   absl::flat_hash_map<uint64_t, Connection> connections_;
   std::deque<std::pair<absl::Duration, uint64_t>> due_;  // when a connection is to be looked at; in order
+  std::deque<uint64_t> extras_;  // oldest first; some have left connections_
+  Acceptor acceptor_;
   uint64_t last_id_ = 3;         // 1 to 3 are the listening socket, the stop event and the offer
   absl::Duration accept_again_ = absl::ZeroDuration();
 

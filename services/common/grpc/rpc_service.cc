@@ -9,6 +9,7 @@
 #include "google/protobuf/text_format.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
+#include "services/common/grpc/addressee.h"
 #include "services/common/grpc/grpc_status.h"
 #include "services/common/security/audit_trail.h"
 
@@ -202,6 +203,7 @@ void RpcDispatcher::Begin(ServerCall& call) {
   if (served == nullptr) return call.Finish({grpc::StatusCode::UNIMPLEMENTED, ""});
   const RpcService& service = *served->service;
   call.service_ = &service;
+  if (!call.connection_refusal().ok() && !AdmitAsExtra(call)) return;
   if (service.whom() == RpcService::For::kEverybody) {
     if (!EnterOpenService(call)) return;
     call.reader_.SetMax(std::min(kMaxOpenMessageBytes, options_.max_message_bytes));
@@ -209,6 +211,18 @@ void RpcDispatcher::Begin(ServerCall& call) {
     call.reader_.SetMax(std::min(options_.max_client_message_bytes, options_.max_message_bytes));
   }
   IdentifyAndStart(call, *served);
+}
+
+bool RpcDispatcher::AdmitAsExtra(ServerCall& call) {
+  // A gateway passes on the calls of its clients.
+  if (call.service_->whom() != RpcService::For::kUsers || NamesAddressee(call.context().Header("user-agent"))) {
+    call.KeepConnection();
+    return true;
+  }
+  call.EndConnectionWhenEmpty();
+  call.service_->Refuse(call, call.connection_refusal());
+  call.is_refused_ = true;
+  return false;
 }
 
 void RpcDispatcher::IdentifyAndStart(ServerCall& call, const Served& served) {

@@ -243,6 +243,8 @@ class RpcDispatcher {
   void Begin(ServerCall& call);
   void BeginLocally(ServerCall& call, std::string_view addressee, std::shared_ptr<LocalCaller> caller);
   void BeginLocally(ServerCall& call, const LocalCall& local, ServerCall::LocalDone done);
+  // For a call on an extra connection (Listener). False: it is a client's, and has been refused.
+  bool AdmitAsExtra(ServerCall& call);
   // The call may have to wait: for the key of its token, or for its turn after wrong signatures.
   void IdentifyAndStart(ServerCall& call, const Served& served);
   // As GuessTurns::Tell.

@@ -36,6 +36,8 @@ constexpr size_t kQueuedFrameBytes = 256;
 constexpr size_t kStreamsPerFault = 64;
 // How long a client may take to close its side.
 constexpr int kTicksToEnd = 3;
+// How long an extra connection may take to show who has made it.
+constexpr int kTicksOfExtra = 3;
 // Of silence, see Http2Stream::WatchPeerClosely().
 constexpr int kWatchedPingTicks = 2, kWatchedCloseTicks = 8;
 constexpr uint8_t kDrainPing[8] = {'d', 'r', 'a', 'i', 'n'};
@@ -355,6 +357,7 @@ void Http2Connection::OnTick() {
   silent_ticks_ = std::exchange(heard_, false) && !half_closed_ ? 0 : silent_ticks_ + 1;
   if (silent_ticks_ >= (half_closed_ ? kTicksToEnd : server_.options_.close_after_ticks)) return Close();
   if (unfinished_ && ++unfinished_ticks_ >= server_.options_.finish_after_ticks) return Close();
+  if (!socket_->refusal().ok() && !is_kept_ && ++extra_ticks_ >= kTicksOfExtra) return Close();
   is_stuck_ = !std::exchange(took_, false) && !out_.empty();
   const double more = static_cast<double>(server_.options_.resets_per_second) * absl::ToDoubleSeconds(server_.options_.tick);
   faults_left_ = std::min(server_.options_.reset_burst, faults_left_ + static_cast<uint64_t>(more));
@@ -437,6 +440,9 @@ uint64_t Http2Stream::connection_id() const { return connection_->id_; }
 bool Http2Stream::is_certified() const { return connection_->is_certified_; }
 bool Http2Stream::is_tls() const { return connection_->socket_->is_tls(); }
 bool& Http2Stream::connection_mark() { return connection_->mark_; }
+const absl::Status& Http2Stream::connection_refusal() const { return connection_->socket_->refusal(); }
+void Http2Stream::KeepConnection() { connection_->is_kept_ = true; }
+void Http2Stream::EndConnectionWhenEmpty() { connection_->EndWhenEmpty(); }
 
 bool Http2Stream::IsTooMuchHeld() const { return is_open() && connection_->server_.IsFull(); }
 void Http2Stream::OnTooMuchHeld() { Reset(NGHTTP2_ENHANCE_YOUR_CALM); }

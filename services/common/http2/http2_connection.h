@@ -126,6 +126,8 @@ class Http2Connection final : public Watcher {
   bool took_ = false;                  // the client has taken something since then
   bool is_stuck_ = false;              // it had taken nothing in the whole time before the last tick, though there was something
   int silent_ticks_ = 0;
+  bool is_kept_ = false;               // Http2Stream::KeepConnection()
+  int extra_ticks_ = 0;                // of an extra connection that is not kept
   bool draining_ = false;
   bool ending_ = false;                // EndWhenEmpty()
   bool half_closed_ = false;           // only waits for the client's end

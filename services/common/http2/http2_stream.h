@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "absl/container/inlined_vector.h"
+#include "absl/status/status.h"
 #include "services/common/base/out_bytes.h"
 #include "services/common/http2/held_bytes.h"
 #include "services/common/http2/http2_body.h"
@@ -75,6 +76,11 @@ class Http2Stream {
   // As Socket::is_certified(). Of an open stream.
   bool is_certified() const;
   bool is_tls() const;
+  // As Socket::refusal(). Such a connection is closed after a few ticks, unless one of its streams keeps it. Of an open stream.
+  const absl::Status& connection_refusal() const;
+  void KeepConnection();
+  // Ends its connection once all answers have left. Of an open stream.
+  void EndConnectionWhenEmpty();
   // A mark that its connection keeps for whoever makes the streams. Of an open stream.
   bool& connection_mark();
   // The fields are used before the return.

@@ -49,6 +49,10 @@ class Socket {
   // The other end has shown a certificate of the authority that this one trusts. After the handshake.
   bool is_certified() const;
 
+  // Why the server has no room for a client on this connection, which it has accepted as an extra one; OK: it has room.
+  const absl::Status& refusal() const { return refusal_; }
+  void set_refusal(absl::Status why) { refusal_ = std::move(why); }
+
   // TLS only, before anything else: once when it begins and whenever the socket is ready for what it waits for.
   Handshake ShakeHands();
   // Right after one that has failed: why, as far as that is known here.
@@ -84,6 +88,7 @@ class Socket {
   Fd fd_;
   std::string encrypted_;  // on its way out
   SslPtr ssl_;
+  absl::Status refusal_;
 };
 
 }  // namespace fulmar::common

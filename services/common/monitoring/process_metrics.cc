@@ -1,6 +1,5 @@
 #include "services/common/monitoring/process_metrics.h"
 
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include <ctime>
@@ -12,6 +11,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
+#include "services/common/system/descriptors.h"
 
 namespace fulmar::common {
 namespace {
@@ -47,19 +47,16 @@ double StartTime() {
          ReadStat(kStartTicks) / static_cast<double>(sysconf(_SC_CLK_TCK));
 }
 
+double MaxFiles() { return DescriptorLimit(); }
+
 double OpenFiles() {
   std::error_code error;
   double count = 0;
   for (auto it = std::filesystem::directory_iterator("/proc/self/fd", error); !error && it != end(it);
        it.increment(error))
     ++count;
+  if (error == std::errc::too_many_files_open) return MaxFiles();
   return count - 1;  // without the one that reads the folder
-}
-
-double MaxFiles() {
-  rlimit limit{};
-  getrlimit(RLIMIT_NOFILE, &limit);
-  return static_cast<double>(limit.rlim_cur);
 }
 
 }  // namespace

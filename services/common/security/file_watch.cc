@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 
@@ -53,6 +54,7 @@ void FileWatch::LookAtAll() {
 
 void FileWatch::Look(Watched& watched) {
   absl::StatusOr<std::vector<std::string>> read = Read(watched);
+  if (IsShortage(read.status())) return;  // says nothing about the files
   const std::vector<std::string> contents = read.ok() ? *std::move(read) : std::vector<std::string>();
   const bool is_stable = contents == watched.last;
   watched.last = contents;

@@ -198,6 +198,7 @@ absl::Status SimFiles::MakeDirs(const std::string& dir) {
 absl::StatusOr<std::vector<std::string>> SimFiles::List(const std::string& dir) {
   const std::string parent = Clean(dir);
   absl::MutexLock lock(&mutex_);
+  if (shortage_ != 0) return FileError(shortage_, "opendir", parent);
   if (!dirs_.contains(parent)) return FileError(ENOENT, "opendir", parent);
   std::vector<std::string> names;
   const auto add = [&names, &parent](const std::string& path) {
@@ -334,6 +335,11 @@ void SimFiles::SetCapacity(std::optional<uint64_t> bytes) {
   capacity_ = bytes;
 }
 
+void SimFiles::SetShortage(int error) {
+  absl::MutexLock lock(&mutex_);
+  shortage_ = error;
+}
+
 void SimFiles::SetOverwritesNeedSpace(bool need) {
   absl::MutexLock lock(&mutex_);
   overwrites_need_space_ = need;
@@ -386,6 +392,7 @@ void SimFiles::Delay(FileOp op, const std::string& path, uint64_t bytes) {
 
 absl::Status SimFiles::Begin(FileOp op, const std::string& path) {
   ++counts_[op];
+  if (shortage_ != 0 && (op == FileOp::kOpen || op == FileOp::kSyncDir)) return FileError(shortage_, "open", path);
   int error = 0;
   for (Fault& fault : faults_)
     if (fault.op == op && absl::StrContains(path, fault.path_part) && --fault.calls_left == 0) error = fault.error;
@@ -414,6 +421,7 @@ SimFiles::InodePtr SimFiles::Existing(const std::string& path) const {
 
 void SimFiles::KillHandles() {
   ++generation_;
+  shortage_ = 0;
   locked_.clear();
 }
 

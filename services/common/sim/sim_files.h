@@ -69,6 +69,9 @@ class SimFiles final : public common::Files {
   void SetCapacity(std::optional<uint64_t> bytes);
   // Whether bytes that replace others need free space as well, as on file systems that copy on write and on thin volumes.
   void SetOverwritesNeedSpace(bool need);
+  // From now on, each call that needs a file descriptor fails with `error`: EMFILE, ENFILE or ENOMEM. Open files still work. 0 ends that, and so
+  // does the end of the process.
+  void SetShortage(int error);
   // Damage on the disk, seen at once. The file exists and is long enough.
   void FlipBit(const std::string& path, uint64_t offset, int bit = 0);
   void TruncateFile(const std::string& path, uint64_t size);
@@ -122,6 +125,7 @@ class SimFiles final : public common::Files {
   std::vector<std::pair<FileOp, std::string>> ignored_ ABSL_GUARDED_BY(mutex_);
   std::map<FileOp, int64_t> counts_ ABSL_GUARDED_BY(mutex_);
   std::optional<uint64_t> capacity_ ABSL_GUARDED_BY(mutex_);
+  int shortage_ ABSL_GUARDED_BY(mutex_) = 0;
   bool overwrites_need_space_ ABSL_GUARDED_BY(mutex_) = false;
   int64_t generation_ ABSL_GUARDED_BY(mutex_) = 0;  // of handles; older ones are dead
   std::function<void(FileOp, const std::string&, uint64_t)> hook_ ABSL_GUARDED_BY(mutex_);

@@ -34,6 +34,13 @@ TEST_F(CgroupLimitTest, TheLowestOfTheGroupsAroundTheProcessCounts) {
   EXPECT_EQ(CgroupLimitBytes("0::/pods/broker\n", mount_), 268435456);
 }
 
+TEST_F(CgroupLimitTest, TheLimitAtWhichAGroupIsSlowedDownCountsToo) {
+  Write("/service/memory.max", "max\n");
+  Write("/service/memory.high", "268435456\n");
+
+  EXPECT_EQ(CgroupLimitBytes("0::/service\n", mount_), 268435456);
+}
+
 TEST_F(CgroupLimitTest, InAContainerTheGroupIsTheRootWhateverItsPathSays) {
   Write("/memory.max", "536870912\n");
 

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "fulmar/version.h"
 #include "services/admin/problem_kinds.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/grpc/addressee.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/monitoring/step_metrics.h"
@@ -16,6 +17,8 @@
 #include "services/common/security/https_get.h"
 #include "services/common/security/issuer_keys.h"
 #include "services/common/system/cpu_limit.h"
+#include "services/common/system/descriptors.h"
+#include "services/fulmar/config/budgets.h"
 #include "services/fulmar/config/client_memory.h"
 #include "services/fulmar/process/rpc_rights.h"
 #include "services/fulmar/process/zone.h"
@@ -58,13 +61,12 @@ const char* AddresseeOf(Role service) {
 absl::Status Process::Bind() {
   common::GrpcServerOptions server;
   server.listen = options_.server.listen;
-  server.max_connections = options_.server.max_connections;
   server.loops = options_.server.loops > 0 ? options_.server.loops : UsefulLoops(role_);
+  FULMAR_RETURN_IF_ERROR(FitToLimits(server));
   server.access = &access_;
   server.need_of = NeedOf;
   server.serves_processes = !is_alone() || options_.server.internal_services;
   server.on_refused = [this](const absl::Status& why, const std::string& address) { refusals_.CountCut(why, address); };
-  server.max_held_bytes = ClientMemoryBytes(options_.server);
   FULMAR_RETURN_IF_ERROR(SetUpTls(server));
   const common::TlsMode tls = server.tls;
   if (!options_.server.tls_authority.empty()) {
@@ -94,6 +96,33 @@ absl::Status Process::Bind() {
                {{"advertised", advertised_},
                 {"remedy", "set server.advertise (--advertise) to the address at which clients reach this process"}});
   }
+  return absl::OkStatus();
+}
+
+absl::Status Process::FitToLimits(common::GrpcServerOptions& server) {
+  constexpr int kThreadsBesideLoops = 28;  // about so many has a peer with users
+  const KeptLogs logs = {.shard = role_ == Role::kStandalone || role_ == Role::kBroker,
+                         .offset = role_ == Role::kStandalone || role_ == Role::kOffset};
+  const int64_t memory = common::MemoryLimitBytes(kThreadsBesideLoops + server.loops);
+  FULMAR_ASSIGN_OR_RETURN(const std::string shrunk, FitIntoMemory(memory, logs, config_.options()));
+  if (!shrunk.empty()) FULMAR_LOG(kInfo, "caches_reduced", {{"memory_limit_bytes", memory}, {"to", shrunk}});
+  server.max_held_bytes = ClientMemoryBytes(options_.server);
+
+  const int descriptors = common::DescriptorLimit(), wanted = options_.server.max_connections;
+  FULMAR_ASSIGN_OR_RETURN(const DescriptorBudget budget, DivideDescriptors(descriptors, logs));
+  server.extra_connections = budget.extra_connections;
+  server.limit = connection_limit_ = std::make_shared<common::ConnectionLimit>(
+      common::ConnectionLimit::Options{.max_connections = wanted, .kept_descriptors = budget.kept});
+  if (connection_limit_->limit() < wanted) {
+    FULMAR_LOG(kInfo, "connections_reduced",
+               {{"file_descriptors", descriptors},
+                {"to", connection_limit_->limit()},
+                {"remedy", "for server.max_connections, raise the hard limit of file descriptors (ulimit -Hn)"}});
+  }
+  process_metrics_.push_back(machine_.metrics.AddGaugeCallback(
+      "fulmar_grpc_max_connections",
+      "Limit of fulmar_grpc_connections: server.max_connections, or what the limit of file descriptors leaves", {},
+      [limit = connection_limit_] { return limit->limit(); }));
   return absl::OkStatus();
 }
 
@@ -168,6 +197,7 @@ absl::Status Process::health() const {
 absl::Status Process::CheckTakesClients() const {
   constexpr absl::Duration kLongestElection = absl::Seconds(4);
   if (!is_ready_) return absl::UnavailableError("it is starting or stopping");
+  if (is_cut_off_) return absl::UnavailableError("large messages get lost between it and most other servers");
   absl::MutexLock lock(&mutex_);
   return machine_.clock.Steady() < well_until_ + kLongestElection ? absl::OkStatus() : HealthLocked();
 }
@@ -206,6 +236,12 @@ void Process::End(absl::Status why) {
   kill(getpid(), SIGTERM);
 }
 
+// SIGTERM is not used, because an operator's could not be told from it.
+void Process::Restart() {
+  restarts_ = true;
+  kill(getpid(), SIGHUP);
+}
+
 void Process::Drain(const std::string& node, index::DoneStatus drained) {
   if (node != advertised_)
     return std::move(drained)(
@@ -230,7 +266,14 @@ void Process::WaitForEnd() {
                  {{"signal", signal == SIGTERM ? "SIGTERM" : "SIGINT"}, {"delay", options_.server.shutdown_delay}});
       leaving_ = true;
       SetReady(false);
-      return WaitBeforeStop();
+      if (end().ok()) WaitBeforeStop();  // A process that ends with an error must not go on serving.
+      return;
+    }
+    if (restarts_) {
+      leaving_ = true;
+      SetReady(false);
+      absl::MutexLock lock(&mutex_);
+      return end_.Update(absl::AbortedError("the server has stopped to repair its data; start it again"));
     }
     const absl::Status reloaded = config_.Reload();
     if (reloaded.ok()) {
@@ -334,6 +377,7 @@ absl::Status Process::WatchFiles(common::TlsMode tls) {
   }
   const std::string& path = options_.security.acl;
   if (path.empty()) return absl::OkStatus();
+  Fetchers();  // A later version of the file may name issuers.
   return files_.Add("acl", {path}, [this](const std::vector<std::string>& contents) { return TakeAcl(contents[0]); });
 }
 
@@ -370,6 +414,7 @@ std::vector<Process::Warning> Process::Warnings() const {
     const std::string problem = storage_problem_ == nullptr ? "" : storage_problem_();
     if (!problem.empty()) warnings.push_back({Reason::kStorageFails, problem});
   }
+  for (std::string& damage : machine_.damage.All()) warnings.push_back({Reason::kLogDamaged, std::move(damage)});
   for (const auto& [issuer, why] : access_.issuer_keys().Problems())
     warnings.push_back({Reason::kIssuerAway, why, issuer});
   if (const auto acl = access_.acl(); acl != nullptr && !acl->warnings().empty()) {
@@ -379,6 +424,9 @@ std::vector<Process::Warning> Process::Warnings() const {
   }
   if (const absl::Status refused = files_.problem(); !refused.ok())
     warnings.push_back({Reason::kFileRefused, std::string(refused.message())});
+  absl::Status lacks = common::CheckDescriptorsLeft();
+  if (lacks.ok()) lacks = connection_limit_->Check();
+  if (!lacks.ok()) warnings.push_back({ReasonOf(lacks), std::string(lacks.message())});
   return warnings;
 }
 

@@ -77,8 +77,9 @@ class Process {
     return zone_;
   }
   // To a service of the cluster. After Bind().
-  std::shared_ptr<grpc::Channel> ChannelTo(Role service, const std::string& endpoint) const {
-    return MakeChannel(endpoint, AddresseeOf(service), credentials_);
+  std::shared_ptr<grpc::Channel> ChannelTo(Role service, const std::string& endpoint,
+                                           Connection connection = Connection::kShared) const {
+    return MakeChannel(endpoint, AddresseeOf(service), credentials_, connection);
   }
   // For connections to them over our own transport, with the certificate that is in force. Null: plaintext. Any thread.
   std::shared_ptr<const common::TlsContext> own_tls() const {
@@ -113,7 +114,11 @@ class Process {
   }
 
   // The health service "ready": whether clients should be sent here, where others could take them.
-  void SetReady(bool ready) { server_->SetServing("ready", is_ready_ = ready && !leaving_); }
+  void SetReady(bool ready) { server_->SetServing("ready", (is_ready_ = ready && !leaving_) && !is_cut_off_); }
+  // A peer is not ready while its network is worse than the leader's, because its gateway could not pass calls on.
+  void SetCutOff(bool is_cut_off) {
+    if (is_cut_off_.exchange(is_cut_off) != is_cut_off) server_->SetServing("ready", is_ready_ && !is_cut_off);
+  }
   // How far the machine's clock is ahead of the other replicas'. Zero while they agree.
   absl::Duration clock_error() const { return machine_.clock.Error(); }
 
@@ -132,15 +137,17 @@ class Process {
     std::string detail;
     std::string issuer = {};
   };
-  // That problem, the issuers of tokens that are away, and why a changed certificate or file of users is not in force.
-  // Any thread.
+  // That problem, the issuers of tokens that are away, why a changed certificate or file of users is not in force, and
+  // a lack of file descriptors or of room for connections. Any thread.
   std::vector<Warning> Warnings() const;
   // One line for each.
   static std::string TextOf(const std::vector<Warning>& warnings);
 
   // Ends the process in good order, as SIGTERM would, but with an error. Any thread.
   void End(absl::Status why);
-  // The same for an administrator who names this process by its address; `drained` just before the end.
+  // Ends it likewise, with Aborted, after which RunRole() starts it again. Any thread.
+  void Restart();
+  // The same as End() for an administrator who names this process by its address; `drained` just before the end.
   void Drain(const std::string& node, index::DoneStatus drained);
   // Why it ended by itself; OK: it was told to.
   absl::Status end() const {
@@ -161,6 +168,8 @@ class Process {
   // For /readyz.
   absl::Status CheckTakesClients() const;
   absl::Status HealthLocked() const ABSL_SHARED_LOCKS_REQUIRED(mutex_);
+  // Fits the settings to the memory and the file descriptors that the process may use.
+  absl::Status FitToLimits(common::GrpcServerOptions& server);
   void ShowClientMemory();
   void WaitBeforeStop() const;
   static std::string Lines(const std::string& first, const std::string& second) {
@@ -182,7 +191,8 @@ class Process {
   // Those by which other processes call this one.
   std::vector<std::string> OwnHosts() const;
   absl::Status TakeAcl(const std::string& text);
-  // The threads that wait for issuers of tokens and for Kubernetes. Most processes never need them.
+  // The threads that wait for issuers of tokens and for Kubernetes. A process that can need them calls this at its
+  // start, because it may get no threads later.
   common::Executor& Fetchers();
   void StopFetching();
   void FindZone();
@@ -203,7 +213,8 @@ class Process {
   common::ThreadExecutor control_;
   std::vector<common::Metrics::Callback> process_metrics_;
   std::atomic<bool> leaving_ = false;  // told to end
-  std::atomic<bool> is_ready_ = false;
+  std::atomic<bool> restarts_ = false;
+  std::atomic<bool> is_ready_ = false, is_cut_off_ = false;
   std::string listening_, advertised_, tls_text_;
   common::TlsIdentity identity_;                         // the one in force
   std::unique_ptr<common::IdentityFiles> own_identity_;  // what others are shown; null: they are called in plaintext
@@ -222,6 +233,7 @@ class Process {
   std::atomic<bool> stops_fetching_ = false;
   std::unique_ptr<common::PoolExecutor> fetchers_ ABSL_GUARDED_BY(mutex_);
   std::vector<index::DoneStatus> when_drained_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<common::ConnectionLimit> connection_limit_;
   std::unique_ptr<common::GrpcServer> server_;
   std::vector<common::Metrics::Callback> client_memory_;  // of the server
   std::unique_ptr<http1::MetricsServer> metrics_server_;

@@ -18,8 +18,7 @@ absl::Status MessageCalls::Open(Process& process) {
   const ServerOptions& server = process.options().server;
   if (options.listen.empty()) return absl::OkStatus();
   FULMAR_ASSIGN_OR_RETURN(http1::Guards guards, http1::Guards::Create("", options.proxies, "http"));
-  const absl::StatusOr<common::Listener*> listener =
-      process.server().ListenForHttp1(options.listen, server.max_connections);
+  const absl::StatusOr<common::Listener*> listener = process.server().ListenForHttp1(options.listen);
   if (!listener.ok()) return Annotate(listener.status(), "http.listen");
   const bool allows_plaintext = options.allow_plaintext || process.options().security.allow_plaintext;
   port_ = std::make_unique<messages::HttpPort>(

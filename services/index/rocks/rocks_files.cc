@@ -1,17 +1,21 @@
 #include "services/index/rocks/rocks_files.h"
 
 #include <algorithm>
+#include <cstring>
 #include <string_view>
 #include <vector>
 
 #include "absl/strings/match.h"
 #include "rocksdb/env.h"
+#include "services/common/base/shortage.h"
 #include "services/common/encoding/crc32c.h"
 
 namespace fulmar::index {
 namespace {
 
 uint64_t ThisThread() { return rocksdb::Env::Default()->GetThreadID(); }
+
+bool MayPass(const rocksdb::Status& status) { return SaysDiskFull(status) || SaysShortage(status); }
 
 }  // namespace
 
@@ -55,7 +59,7 @@ class PatientFiles::File : public rocksdb::FSWritableFileOwnerWrapper {
     return files_.Insist([&] {
       rocksdb::IOStatus status = lost_ ? WriteAgain(options, debug) : rocksdb::IOStatus::OK();
       if (status.ok()) status = sync();
-      lost_ = SaysDiskFull(status);
+      lost_ = MayPass(status);
       return status;
     });
   }
@@ -85,6 +89,26 @@ class PatientFiles::File : public rocksdb::FSWritableFileOwnerWrapper {
   bool lost_ = false;  // what was written since the last sync
 };
 
+class PatientFiles::Table : public rocksdb::FSRandomAccessFileOwnerWrapper {
+ public:
+  Table(PatientFiles& files, std::unique_ptr<rocksdb::FSRandomAccessFile> file) : FSRandomAccessFileOwnerWrapper(std::move(file)), files_(files) {}
+
+  rocksdb::IOStatus Read(uint64_t offset, size_t size, const rocksdb::IOOptions& options, rocksdb::Slice* result, char* scratch,
+                         rocksdb::IODebugContext* debug) const override {
+    const auto read = [&] { return target()->Read(offset, size, options, result, scratch, debug); };
+    rocksdb::IOStatus status = read();
+    return SaysShortage(status) ? files_.Insist(read) : status;
+  }
+
+ private:
+  PatientFiles& files_;
+};
+
+bool SaysShortage(const rocksdb::Status& status) {
+  // RocksDB has no codes for these, and ends its text with the system's.
+  return status.IsIOError() && std::ranges::any_of(kErrnosOfShortage, [&](int error) { return absl::EndsWith(status.ToString(), std::strerror(error)); });
+}
+
 bool SaysDiskFull(const rocksdb::Status& status) {
   // RocksDB has no code for a quota that is used up.
   return status.IsNoSpace() || (status.IsIOError() && absl::StrContains(status.ToString(), "quota exceeded"));
@@ -113,6 +137,14 @@ rocksdb::IOStatus PatientFiles::NewWritableFile(const std::string& path, const r
   return status;
 }
 
+rocksdb::IOStatus PatientFiles::NewRandomAccessFile(const std::string& path, const rocksdb::FileOptions& options,
+                                                    std::unique_ptr<rocksdb::FSRandomAccessFile>* result, rocksdb::IODebugContext* debug) {
+  std::unique_ptr<rocksdb::FSRandomAccessFile> file;
+  rocksdb::IOStatus status = Insist([&] { return target()->NewRandomAccessFile(path, options, &file, debug); });
+  if (status.ok()) *result = std::make_unique<Table>(*this, std::move(file));
+  return status;
+}
+
 rocksdb::IOStatus PatientFiles::RenameFile(const std::string& from, const std::string& to, const rocksdb::IOOptions& options,
                                            rocksdb::IODebugContext* debug) {
   return Insist([&] { return target()->RenameFile(from, to, options, debug); });
@@ -124,8 +156,8 @@ rocksdb::IOStatus PatientFiles::Insist(absl::FunctionRef<rocksdb::IOStatus()> at
     rocksdb::IOStatus status = attempt();
     absl::MutexLock lock(&mutex_);
     // The opener would have to wait for others before it could fail itself.
-    if (SaysDiskFull(status) && opener_ == ThisThread()) stopped_ = true;
-    if (!SaysDiskFull(status) || stopped_) {
+    if (MayPass(status) && opener_ == ThisThread()) stopped_ = true;
+    if (!MayPass(status) || stopped_) {
       if (waiting && --waiting_ == 0) on_wait_(rocksdb::IOStatus::OK());
       return status;
     }

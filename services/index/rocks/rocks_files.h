@@ -17,7 +17,8 @@
 namespace fulmar::index {
 
 // The file system that RocksDB sees: on a full disk its background threads wait here until there is space again, and RocksDB never
-// learns of it. When told of it, RocksDB 7.8 refuses writes, and its Resume() can wait for ever for a flush that it has lost
+// learns of it. In a shortage of descriptors or memory, every thread waits that has to open a file, also a reader of a table that is
+// not open yet: an error would look like damage. When told of it, RocksDB 7.8 refuses writes, and its Resume() can wait for ever for a flush that it has lost
 // count of (a flush task that finds the error of another one leaves its request in the queue and nobody to serve it).
 // Threads: any.
 class PatientFiles : public rocksdb::FileSystemWrapper {
@@ -38,11 +39,14 @@ class PatientFiles : public rocksdb::FileSystemWrapper {
 
   rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                                     std::unique_ptr<rocksdb::FSWritableFile>* result, rocksdb::IODebugContext* debug) override;
+  rocksdb::IOStatus NewRandomAccessFile(const std::string& path, const rocksdb::FileOptions& options,
+                                        std::unique_ptr<rocksdb::FSRandomAccessFile>* result, rocksdb::IODebugContext* debug) override;
   rocksdb::IOStatus RenameFile(const std::string& from, const std::string& to, const rocksdb::IOOptions& options,
                                rocksdb::IODebugContext* debug) override;
 
  private:
   class File;
+  class Table;
   rocksdb::IOStatus Insist(absl::FunctionRef<rocksdb::IOStatus()> attempt);
 
   const absl::Duration retry_;
@@ -55,6 +59,8 @@ class PatientFiles : public rocksdb::FileSystemWrapper {
 
 // Of ENOSPC and EDQUOT.
 bool SaysDiskFull(const rocksdb::Status& status);
+// Of the errors in common/base/shortage.h.
+bool SaysShortage(const rocksdb::Status& status);
 
 }  // namespace fulmar::index
 

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/base/prefetch.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
 #include "services/common/encoding/crc32c.h"
 #include "services/log/format/segment_names.h"
@@ -14,11 +15,6 @@
 
 namespace fulmar::log {
 namespace {
-
-// A failed call that must not be repeated, whatever its code was.
-absl::Status Final(const absl::Status& status) {
-  return status.ok() || absl::IsDataLoss(status) ? status : absl::DataLossError(status.message());
-}
 
 // More than this at once is worth a thread of its own, and its checksums are too. It holds about a hundred single sends of 1 KiB.
 constexpr uint64_t kMostAsyncBytes = 128 << 10;
@@ -44,9 +40,9 @@ uint32_t SealAndCopy(const Entry& entry, char* out) {
   return entry.checksum.has_value() ? *entry.checksum : common::Crc32c(entry.payload_view());
 }
 
-// A full disk is the one thing that may get better by waiting.
-absl::Status FinalUnlessFull(const absl::Status& status) {
-  return absl::IsResourceExhausted(status) ? status : Final(status);
+// Only a full disk and a shortage may get better by waiting. Any other call that has failed must not be repeated.
+absl::Status FinalUnlessPassing(const absl::Status& status) {
+  return status.ok() || IsFullOrShort(status) || absl::IsDataLoss(status) ? status : absl::DataLossError(status.message());
 }
 
 }  // namespace
@@ -69,27 +65,27 @@ SegmentWriter::SegmentWriter(common::Files& files, common::Clock& clock, LogObse
 
 absl::Status SegmentWriter::Write(WriteJob& job) {
   if (job.state.has_value()) {
-    FULMAR_RETURN_IF_ERROR(FinalUnlessFull(state_file_->Write(*job.state)));
+    FULMAR_RETURN_IF_ERROR(FinalUnlessPassing(state_file_->Write(*job.state)));
     job.state.reset();
   }
   if (job.truncate.has_value()) {
-    FULMAR_RETURN_IF_ERROR(FinalUnlessFull(Truncate(*job.truncate)));
+    FULMAR_RETURN_IF_ERROR(FinalUnlessPassing(Truncate(*job.truncate)));
     job.truncate.reset();
   }
   if (job.roll.has_value()) {
-    FULMAR_RETURN_IF_ERROR(FinalUnlessFull(Roll(*job.roll)));
+    FULMAR_RETURN_IF_ERROR(FinalUnlessPassing(Roll(*job.roll)));
     job.roll.reset();
   }
-  return job.entries.empty() ? absl::OkStatus() : FinalUnlessFull(WriteEntries(job));
+  return job.entries.empty() ? absl::OkStatus() : FinalUnlessPassing(WriteEntries(job));
 }
 
 absl::Status SegmentWriter::Sync() {
   if (!dirty_since_.has_value()) return absl::OkStatus();
-  if (unsynced_lost_) FULMAR_RETURN_IF_ERROR(FinalUnlessFull(WriteUnsyncedAgain()));
+  if (unsynced_lost_) FULMAR_RETURN_IF_ERROR(FinalUnlessPassing(WriteUnsyncedAgain()));
   if (const absl::Status synced = file_->Sync(); !synced.ok()) {
     // Some file systems, those that copy on write for example, look for space only now.
-    unsynced_lost_ = absl::IsResourceExhausted(synced);
-    return FinalUnlessFull(synced);
+    unsynced_lost_ = IsFullOrShort(synced);
+    return FinalUnlessPassing(synced);
   }
   if (observer_ != nullptr) observer_->OnSync(clock_.Steady() - *dirty_since_, dirty_bytes_, dirty_records_);
   ForgetUnsynced();
@@ -134,7 +130,7 @@ void SegmentWriter::WriteAsync(const WriteJob& job, common::AsyncFile::Done done
                          chain_ = chain;  // the job may come again
                        }
                        // Whether the write or its sync found no space: nothing else was waiting to be synced, and all of it is written again.
-                       std::move(done)(FinalUnlessFull(status));
+                       std::move(done)(FinalUnlessPassing(status));
                      });
 }
 
@@ -193,13 +189,13 @@ absl::Status SegmentWriter::Truncate(const WriteJob::Truncate& truncate) {
 
 absl::Status SegmentWriter::Replace(RaftState state, const std::vector<SegmentHeader>& headers) {
   const SegmentHeader& first = headers.back();  // that is written here
-  FULMAR_RETURN_IF_ERROR(FinalUnlessFull(state_file_->Write(state)));
+  FULMAR_RETURN_IF_ERROR(FinalUnlessPassing(state_file_->Write(state)));
   file_.reset();
   ForgetUnsynced();
-  FULMAR_RETURN_IF_ERROR(FinalUnlessFull(ReplaceSegments(files_, dir_, headers)));
+  FULMAR_RETURN_IF_ERROR(FinalUnlessPassing(ReplaceSegments(files_, dir_, headers)));
   absl::StatusOr<std::unique_ptr<common::File>> file =
       files_.Open(SegmentPath(dir_, first.base), common::OpenMode::kReadWrite);
-  if (!file.ok()) return Final(file.status());
+  if (!file.ok()) return FinalUnlessPassing(file.status());
   file_ = *std::move(file);
   base_ = first.base;
   chain_ = first.chain;
@@ -207,7 +203,7 @@ absl::Status SegmentWriter::Replace(RaftState state, const std::vector<SegmentHe
   state.replaced_by.reset();
   state.committed = {first.first_index.value - 1};
   state.committed_end = first.base;
-  return FinalUnlessFull(state_file_->Write(state));
+  return FinalUnlessPassing(state_file_->Write(state));
 }
 
 absl::Status SegmentWriter::Roll(WriteJob::Roll& roll) {
@@ -220,9 +216,9 @@ absl::Status SegmentWriter::Roll(WriteJob::Roll& roll) {
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<common::File> file,
                           files_.Open(roll.spare_path, common::OpenMode::kReadWrite));
   const absl::Status turned = TurnIntoSegment(files_, *file, roll.spare_path, dir_, roll.header);
-  // Without space for its name (the sync of the folder says so), the file takes its old name again, so that the next attempt does all
+  // If the sync of the folder finds no space or no descriptor, the file takes its old name again, so that the next attempt does all
   // of it anew: what a failed sync left of the rename, nobody knows. If that fails, too, the next attempt begins with it.
-  if (absl::IsResourceExhausted(turned)) undo_rename().IgnoreError();
+  if (IsFullOrShort(turned)) undo_rename().IgnoreError();
   FULMAR_RETURN_IF_ERROR(turned);
   file_ = std::move(file);
   base_ = roll.header.base;

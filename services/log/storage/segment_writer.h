@@ -24,7 +24,7 @@
 namespace fulmar::log {
 
 // One step of the writer, in the order of the fields. Every part that is done is taken out of the job, so a job that ended
-// with ResourceExhausted can be given again.
+// with a full disk or a shortage can be given again.
 struct WriteJob {
   // Raft's vote and term: durable before any entry or message that depends on it.
   std::optional<RaftState> state;
@@ -51,8 +51,8 @@ struct WriteJob {
 
 // The write end of a log: the open segment and raft.state.
 // Threads: one call at a time. Calls that block belong on the writer executor; WriteAsync() does not.
-// Errors: ResourceExhausted (no space, nothing was promised: try the same job again); everything else is final, and comes
-//         as DataLoss.
+// Errors: ResourceExhausted (no space) and shortages (base/shortage.h): nothing was promised, so try the same job again.
+//         Everything else is final, and comes as DataLoss.
 class SegmentWriter {
  public:
   SegmentWriter(common::Files& files, common::Clock& clock, LogObserver* observer, std::string dir,
@@ -61,17 +61,21 @@ class SegmentWriter {
 
   // Everything of `job` but the final sync.
   absl::Status Write(WriteJob& job);
-  // Makes what was written durable. After ResourceExhausted, the next Write() or Sync() first writes all of it again: the kernel may have
+  // Makes what was written durable. After an error that is not final, the next Write() or Sync() first writes all of it again: the kernel may have
   // dropped it, and would report success the next time.
   absl::Status Sync();
   // Everything goes, and the log begins anew as ReplaceSegments() says. `state` has replaced_by, so that a crash at any point ends in
-  // the old log, in an empty one that begins there, or in the new one. After ResourceExhausted it can be done again.
+  // the old log, in an empty one that begins there, or in the new one. After an error that is not final, it can be done again.
   absl::Status Replace(RaftState state, const std::vector<SegmentHeader>& headers);
 
   // Whether `job` is a few small entries that can do without the writer executor.
   bool CanWriteAsync(const WriteJob& job) const;
   // Write() and Sync() of such a job. `done` runs on any thread; until then there is no other call. Errors: as Write().
   void WriteAsync(const WriteJob& job, common::AsyncFile::Done done);
+
+  // For somebody who repairs the open segment between two jobs: the header checksum of the last frame, and that the begun block has changed.
+  uint32_t chain() const { return chain_; }
+  void ForgetTail() { tail_end_ = 0; }
 
  private:
   absl::Status Truncate(const WriteJob::Truncate& truncate);
@@ -112,7 +116,7 @@ class SegmentWriter {
   uint64_t dirty_bytes_ = 0, dirty_records_ = 0;
   std::vector<Entry> unsynced_;  // written since the last sync
   uint32_t unsynced_chain_ = 0;  // before the first of them
-  bool unsynced_lost_ = false;   // a sync found no space for them
+  bool unsynced_lost_ = false;   // their sync has failed, and can be repeated
 
   // What is on its way to the disk, aligned. The disk takes whole blocks, so that between two jobs the first one here is what the file has of the
   // begun block before tail_end_; 0: it is not.

@@ -5,7 +5,11 @@
 #include <numeric>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "services/common/base/errors.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
+#include "services/common/monitoring/log.h"
 #include "services/log/format/begin_note.h"
 
 namespace fulmar::log {
@@ -20,6 +24,10 @@ constexpr int kPausesBetweenPieces = 10;
 // Zeros save each later sync a change of metadata, but double what the disk has to write. With writes of this size,
 // the zeros for one of them take about as long as that change: 0.2 ms at 300 MB/s.
 constexpr uint64_t kLargeWriteBytes = 64 << 10;
+
+void LogShortage(const LogOptions& options, const absl::Status& why) {
+  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "log_short_of_resources", {{"shard", options.shard_name}, {"error", why}});
+}
 
 }  // namespace
 
@@ -146,9 +154,13 @@ void SpaceKeeper::OnMade(absl::StatusOr<SpareFile> spare) {
   maker_.reset();
   looked_ = true;
   spare_failed_ = !spare.ok();
+  spare_waits_ = IsShortage(spare.status());
   if (spare.ok()) {
     free_bytes_ -= std::min(free_bytes_, spare->file_bytes);
     spares_.push_back(*spare);
+  } else if (spare_waits_) {
+    LogShortage(options_, spare.status());
+    RetryLater();
   } else if (absl::IsDataLoss(spare.status())) {
     events_.on_fault(spare.status());
   } else if (!absl::IsCancelled(spare.status()) && spares_.size() < WantedSpares()) {
@@ -158,6 +170,16 @@ void SpaceKeeper::OnMade(absl::StatusOr<SpareFile> spare) {
   }
   Maintain();
   events_.on_change();
+}
+
+void SpaceKeeper::OnWriteEnded(const absl::Status& status) {
+  shortage_ = absl::OkStatus();
+  if (absl::IsResourceExhausted(status)) OnNoSpace();
+  if (!IsShortage(status)) return;
+  LogShortage(options_, status);
+  const std::string text =
+      absl::StrCat("the log of '", options_.shard_name, "' waits for file descriptors or memory: ", status.message());
+  shortage_ = WithReason(errors::TooManyRequests(text), Reason::kShortage);
 }
 
 void SpaceKeeper::SetExhausted(bool exhausted) {

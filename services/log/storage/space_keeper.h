@@ -20,7 +20,8 @@
 namespace fulmar::log {
 
 // Keeps the next segment's file at hand: fills spares ahead, makes new ones of segments that retention gave up, and
-// knows when the disk is full. Then it tries again every options.space_retry_interval.
+// knows when the disk is full, or the process is short of descriptors or memory. Then it tries again every
+// options.space_retry_interval.
 //
 // Only the oldest segment can go, so what is still needed in it must first be copied to the head of the log. With
 // options.keeps_room_to_clean, the disk counts as full while there is still room for that. Spares are then still made,
@@ -55,6 +56,12 @@ class SpaceKeeper : private OwnedTasks {
   bool may_grow() const { return !exhausted_ && looked_; }
   // A write found no space.
   void OnNoSpace() { SetExhausted(true); }
+  // Whether a shortage keeps a spare from being made. The open segment then grows, which needs no descriptor.
+  bool spare_waits() const { return spare_waits_; }
+  // A write has ended like this, and is repeated if the disk was full or there was a shortage.
+  void OnWriteEnded(const absl::Status& status);
+  // Not OK: a write waits for the end of a shortage. TooManyRequests, with the reason kShortage.
+  const absl::Status& shortage() const { return shortage_; }
 
   // These are not part of the log any more, oldest first: their files become spares or are removed.
   void Recycle(std::vector<RecoveredSegment> segments);
@@ -107,6 +114,8 @@ class SpaceKeeper : private OwnedTasks {
   bool looking_ = false;       // for free_bytes_
   uint64_t free_bytes_ = 0;    // of the disk, without the spares; as of the last look
   bool spare_failed_ = false;  // no further attempt is made before the timer
+  bool spare_waits_ = false;
+  absl::Status shortage_;
   common::Executor::TimerId retry_timer_ = 0;
   std::deque<RecoveredSegment> doomed_;
   std::optional<SpareFile> recycled_as_;  // what the first of them is being turned into
