@@ -10,6 +10,7 @@
 #include "services/admin/finalizing.h"
 #include "services/admin/problem_causes.h"
 #include "services/common/base/client_roles.h"
+#include "services/log/api/ailment.h"
 
 namespace fulmar::admin {
 namespace {
@@ -137,6 +138,7 @@ void LookAtLogs(const GetClusterStatusResponse& status, std::vector<Problem>& pr
 // Empty: nothing is wrong, or its replicas tell more.
 std::string_view CodeOfShard(const GetClusterStatusResponse& status, const v1::ShardStatus& shard) {
   if (shard.log().space_exhausted() || ReasonOfProblem(shard) == Reason::kDiskBelowLimit) return "leader_full";
+  if (ReasonOfProblem(shard) == Reason::kShortage) return "leader_short";
   if (shard.serving()) return shard.problem().empty() ? "" : "shard_unhealthy";
   if (!shard.endpoint().empty()) return "shard_not_serving";
   return ReplicasOf(status, shard.name()) == nullptr ? "shard_away" : "";
@@ -166,6 +168,27 @@ void LookAtFreeSpace(const GetClusterStatusResponse& status, std::vector<Problem
       if (!IsFull(replica)) continue;
       problems.push_back(OfLog("replica_full", replicas.shard(),
                                {{"replica", absl::StrCat(replica.id())}, {"endpoint", replica.endpoint()}}));
+    }
+  }
+}
+
+bool Has(const Replica& replica, log::Ailment ailment) { return replica.ailment() == log::NameOf(ailment); }
+
+std::string WriteTimeText(const Replica& replica) {
+  return absl::FormatDuration(absl::Trunc(absl::Microseconds(replica.write_micros()), absl::Milliseconds(1)));
+}
+
+// The other ailments have problems of their own, because they also befall a log that has one replica.
+void LookAtAilments(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  for (const ShardReplicas& replicas : status.replicas()) {
+    for (const Replica& replica : replicas.replicas()) {
+      Arguments arguments = {{"replica", absl::StrCat(replica.id())}, {"endpoint", replica.endpoint()}};
+      if (Has(replica, log::Ailment::kSlowDisk)) {
+        arguments["amount"] = WriteTimeText(replica);
+        problems.push_back(OfLog("replica_slow_disk", replicas.shard(), std::move(arguments)));
+      } else if (Has(replica, log::Ailment::kNetwork)) {
+        problems.push_back(OfLog("replica_bad_network", replicas.shard(), std::move(arguments)));
+      }
     }
   }
 }
@@ -203,11 +226,31 @@ std::string_view CodeOfNotServing(const GetClusterStatusResponse& status, const 
   return IsCopying(status, process) ? "replica_copying" : "process_not_serving";
 }
 
+// Empty for other reasons.
+std::string_view CodeOfLack(Reason reason) {
+  if (reason == Reason::kShortage) return "short_of_resources";
+  return reason == Reason::kCrowded ? "too_many_connections" : "";
+}
+
+// Whether the process serves or not. A peer has a row for each of its services, but one set of limits.
+void LookAtLimits(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  std::set<std::string> named;
+  for (const ServiceStatus& process : status.services()) {
+    for (const v1::ProblemCause& cause : process.causes()) {
+      const std::string_view code = CodeOfLack(ReasonOfCause(cause));
+      if (!code.empty() && named.insert(process.endpoint()).second)
+        problems.push_back(MakeProblem(code, {{"endpoint", process.endpoint()}, {"detail", cause.detail()}}));
+    }
+  }
+}
+
 void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems) {
   for (const v1::ProblemCause& cause : CausesOf(process)) {
     const Reason reason = ReasonOfCause(cause);
     if (reason == Reason::kStorageFails) {
       problems.push_back(OfProcess("object_storage_fails", process, cause.detail()));
+    } else if (reason == Reason::kLogDamaged) {
+      problems.push_back(OfProcess("log_damaged", process, cause.detail()));
     } else if (cause.reason() == kCannotReach) {
       problems.push_back(OfProcess("cannot_reach", process, cause.detail()));
     } else if (reason == Reason::kIssuerAway) {
@@ -218,7 +261,7 @@ void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems)
       Problem doubt = MakeProblem("rights_doubtful", {{"detail", cause.detail()}});
       // All processes have the same file.
       if (std::ranges::count(problems, doubt.text, &Problem::text) == 0) problems.push_back(std::move(doubt));
-    } else {
+    } else if (CodeOfLack(reason).empty()) {
       problems.push_back(OfProcess("file_refused", process, cause.detail()));
     }
   }
@@ -376,6 +419,16 @@ bool IsFull(const Replica& replica) {
   return replica.disk_full() || (replica.has_free_disk_bytes() && replica.free_disk_bytes() < kNoSpace);
 }
 
+std::string AilmentText(const Replica& replica) {
+  if (Has(replica, log::Ailment::kSlowDisk)) return "slow disk: a write takes up to " + WriteTimeText(replica);
+  if (Has(replica, log::Ailment::kNetwork)) return "bad network: large messages get lost";
+  if (Has(replica, log::Ailment::kDamage)) return "its log is damaged";
+  if (Has(replica, log::Ailment::kNoRoom)) return "too little disk space to lead";
+  if (Has(replica, log::Ailment::kClock)) return "its clock is wrong";
+  if (Has(replica, log::Ailment::kShortage)) return "it lacks file descriptors or memory";
+  return replica.ailment();
+}
+
 std::string NameOf(const ServiceStatus& process) {
   const std::string at = process.endpoint().empty() ? "" : absl::StrCat(" at ", process.endpoint());
   if (process.log().empty())
@@ -411,6 +464,8 @@ std::vector<Problem> ProblemsOf(const GetClusterStatusResponse& status) {
   LookAtShards(status, problems);
   LookForOffsetService(status, problems);
   LookAtLosses(status, problems);
+  LookAtLimits(status, problems);
+  LookAtAilments(status, problems);
   LookAtProcesses(status, problems);
   LookAtFreeSpace(status, problems);
   LookAtClocks(status, problems);

@@ -27,6 +27,8 @@ absl::StatusOr<std::vector<std::string>> NeededFor(const v1::GetClusterStatusRes
 
 // Also if it has not noticed that yet, because it still writes into files that have their space.
 bool IsFull(const v1::Replica& replica);
+// Why the replica would serve worse than the others: "slow disk: a write takes up to 1.5s". Empty: it would not.
+std::string AilmentText(const v1::Replica& replica);
 // "replica 2 of shard-0 at 10.0.0.6:8082", "registry 10.0.0.5:8081".
 std::string NameOf(const v1::ServiceStatus& process);
 // "leader", "follower", "learner", "answers", "silent", "never seen", "NOT SERVING".

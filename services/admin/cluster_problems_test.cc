@@ -258,6 +258,18 @@ TEST_F(ClusterProblemsTest, FullReplicasDoNotCountForAMajority) {
   EXPECT_THAT(Codes(), ElementsAre("majority_full", "replica_silent", "replica_full"));
 }
 
+TEST_F(ClusterProblemsTest, ASickFollowerIsNamedWithItsMachineAndTheCause) {
+  admin::v1::Replica& sick = *status.mutable_replicas(1)->mutable_replicas(2);
+  sick.set_endpoint("b3:1");
+  sick.set_write_micros(1'500'321);
+
+  sick.set_ailment("slow_disk");
+  EXPECT_THAT(Codes(), ElementsAre("replica_slow_disk"));
+  EXPECT_THAT(ProblemsOf(status)[0].text, HasSubstr("replica 3 of shard-0 at b3:1 is slow: a write takes up to 1.5s"));
+  sick.set_ailment("network");
+  EXPECT_THAT(Codes(), ElementsAre("replica_bad_network"));
+}
+
 TEST_F(ClusterProblemsTest, OneProcessCanHaveAFailingStorageAndARefusedFile) {
   status.mutable_services(5)->set_problem(std::string(kStorageFails) + "no answer\nthe new acl is not in force");
 

@@ -39,6 +39,9 @@ constexpr ProblemKind kProblemKinds[] = {
     {"leader_full", Severity::kDown, "{log_name} refuses sends: the disk of {endpoint} is full",
      "make room with `fulmarctl topic update TOPIC --retention-bytes SIZE`, or enlarge it; sends go on by themselves. "
      "If other files have filled it, delete some of those"},
+    {"leader_short", Severity::kDown, "{log_name} at {endpoint} refuses sends: {detail}",
+     "raise the limits of that process or its machine, or end what uses them up; sends go on by themselves. The disk "
+     "is not the cause"},
     {"majority_full", Severity::kDown,
      "{log_name} stores nothing new: only {able} of its {voters} replicas run and have disk space, and {majority} must",
      "make room (in a shard, with `fulmarctl topic update TOPIC --retention-bytes SIZE`) or enlarge the disks; it goes "
@@ -83,27 +86,24 @@ constexpr ProblemKind kProblemKinds[] = {
     {"replica_full", Severity::kDegraded, "the disk of replica {replica} of {log_name} at {endpoint} is full",
      "make room (in a shard, with `fulmarctl topic update TOPIC --retention-bytes SIZE`) or enlarge it; the replica "
      "goes on by itself"},
-    {"replica_silent", Severity::kDegraded, "{process} {detail}",
-     "start it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
-     "fulmarctl shard replace {log} {replica} NEW, or `fulmarctl node replace` for a whole machine"},
-    {"replica_not_back", Severity::kDegraded, "{process} is in the list of replicas, but has not joined",
-     "start it with an empty folder, or remove it from {role}.replicas and restart the others; "
-     "after a restore or recovery, keep its old folder, which may have messages that the log lacks"},
-    {"replica_contradicted", Severity::kDegraded, "{process} does not serve: {detail}",
-     "keep a copy of every replica's folder, and choose a side as that page says"},
-    {"replica_set_back", Severity::kDegraded, "{process} does not serve: {detail}",
-     "while the others have a leader, stop it, move its folder away, and start it with an empty one"},
-    {"replica_copying", Severity::kDegraded, "{process} is still copying the log, and has no vote yet ({detail})",
-     "wait; `fulmarctl shard list {log}` shows how far it is. Under traffic, the number of entries that it lacks can "
-     "grow "
-     "while it copies older, larger ones"},
-    {"process_silent", Severity::kDegraded, "{process} {detail}", "start it, or look at its log"},
-    {"process_not_serving", Severity::kDegraded, "{process} does not serve: {detail}", "its log says more"},
-    {"cannot_reach", Severity::kDegraded, "{process} cannot reach {detail}",
-     "if one of them has just started, look again in a few seconds. Otherwise check the network between them, their "
-     "certificates and users, the addresses in its configuration, and that each has the right data folder"},
+    {"replica_slow_disk", Severity::kDegraded,
+     "the disk of replica {replica} of {log_name} at {endpoint} is slow: a write takes up to {amount}",
+     "look for a throttled volume, a failing drive or another program on that disk. The replica gives way to a faster "
+     "leader by itself, but sends would wait for it if another one failed"},
+    {"replica_bad_network", Severity::kDegraded,
+     "replica {replica} of {log_name} at {endpoint} has a bad network: its large messages to most other servers get "
+     "no answer in time",
+     "check that machine's MTU, firewall and load. The replica gives way to another leader by itself"},
+    {"short_of_resources", Severity::kDegraded, "{endpoint} is short of file descriptors or memory: {detail}",
+     "raise that limit, which `prlimit` can do for a running process, or end what uses it up; the server goes on by "
+     "itself"},
+    {"too_many_connections", Severity::kDegraded, "{endpoint} refuses new clients: {detail}",
+     "look for clients that open connections and never close them, raise that limit, or add registries"},
     {"file_refused", Severity::kDegraded, "{process}: {detail}",
      "correct the file; until then the process uses the one before"},
+    {"log_damaged", Severity::kDegraded, "a log at {endpoint} is damaged, and has no good copy yet: {detail}",
+     "start all its other replicas, and it repairs itself. If it has none, or they are damaged there too, see \"A "
+     "failing disk\" in docs/repair.md"},
     {"object_storage_fails", Severity::kDegraded, "object storage fails at {endpoint}: {detail}",
      "check the storage and the credentials; until then the disk fills up, and the bucket lacks new messages"},
     {"issuer_away", Severity::kDegraded, "{process} cannot fetch the keys of the issuer {issuer}: {detail}",

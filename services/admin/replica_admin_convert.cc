@@ -30,6 +30,8 @@ admin::v1::ShardReplicas ToProto(const std::string& shard, const std::string& ow
     // A leader learns from a replica's first answer what it has.
     if (!replica.active && replica.matched.value == 0) row.set_lag_unknown(true);
     else row.set_lag(static_cast<uint64_t>(last.value - replica.matched.value));
+    row.set_ailment(std::string(log::NameOf(replica.ailment)));
+    if (replica.vitals.replica != 0) row.set_write_micros(static_cast<uint64_t>(absl::ToInt64Microseconds(replica.vitals.write_time)));
     if (replica.disk.replica == 0) continue;  // an earlier version does not say it
     row.set_free_disk_bytes(replica.disk.free_bytes);
     row.set_disk_full(replica.disk.full);
@@ -84,13 +86,8 @@ void ReplicaAdmin::Transfer(const admin::v1::TransferLeaderRequest& request, ind
   if (request.to() != 0) return control_.TransferLeader(request.to(), std::move(done));
   control_.Replicas([this, done = std::move(done)](absl::StatusOr<log::ReplicaGroup> group) mutable {
     if (!group.ok()) return std::move(done)(group.status());
-    const log::ReplicaState* best = nullptr;
-    for (const log::ReplicaState& replica : group->replicas) {
-      const bool can_lead = replica.voter && replica.active && replica.id != group->leader;
-      if (can_lead && (best == nullptr || best->matched < replica.matched)) best = &replica;
-    }
-    if (best == nullptr) return std::move(done)(absl::NotFoundError(absl::StrCat("shard '", shard_, "': no other replica could lead now")));
-    control_.TransferLeader(best->id, std::move(done));
+    if (group->successor == 0) return std::move(done)(absl::NotFoundError(absl::StrCat("shard '", shard_, "': no other replica could lead now")));
+    control_.TransferLeader(group->successor, std::move(done));
   });
 }
 

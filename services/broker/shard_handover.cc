@@ -21,6 +21,16 @@ void ShardImpl::TransferLeader(uint64_t id, DoneStatus done) {
   });
 }
 
+void ShardImpl::SetSymptom(log::Symptom symptom, bool is_present) {
+  context_.Post([this, symptom, is_present] { log_->SetSymptom(symptom, is_present); });
+}
+
+bool ShardImpl::PrepareHandover(uint64_t to) {
+  if (phase_ != Phase::kServing) return false;  // Nothing is out at clients yet.
+  TransferLeader(to, [](const absl::Status& /*result*/) {});
+  return true;
+}
+
 void ShardImpl::WriteAllAndHandOver(uint64_t handover) {
   if (!handover_.has_value() || handover_->id != handover || context_.pauses_for_handover) return;
   if (removals_.AnyUnderWay()) {

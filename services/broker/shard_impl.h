@@ -109,6 +109,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void Replicas(Done<log::ReplicaGroup> done) override;
   void ChangeMembers(std::vector<log::MemberChange> changes, DoneStatus done) override;
   void TransferLeader(uint64_t id, DoneStatus done) override;
+  void SetSymptom(log::Symptom symptom, bool is_present) override;
   void Stop(absl::AnyInvocable<void() &&> done) override;
 
   // GroupCalls, in shard_group_calls.cc
@@ -181,6 +182,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void OnFault(const absl::Status& why) override;
   void OnSpace(bool exhausted) override;
   void OnLease() override;
+  bool PrepareHandover(uint64_t to) override;
   void OnLeaderBegin(LogPosition begin) override;
   void Forget(absl::AnyInvocable<void() &&> done) override;
   std::unique_ptr<log::StoreReader> ReadStore() override;
@@ -189,7 +191,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void OnStoreWritten(LogIndex applied) override;
   absl::Status TakesUserRecords() const override;
   uint32_t FormatVersion() const override { return context_.state.format_version(); }
-  bool TakesEntries() const override { return !context_.env.kv.overfull(); }
+  bool TakesEntries() const override { return !context_.env.kv.overfull() && context_.env.kv.damage().ok(); }
 
   // The steps of a claim. Each that takes too long says what it waits for.
   enum class ClaimStep : uint8_t { kKey, kProgress, kNames, kCheck, kAdoption };

@@ -17,13 +17,17 @@ fulmar_library(fulmar_log HOT
     raft/raft_core.cc
     format/raft_state.cc
     storage/recovery.cc
+    replicas/fitness.cc
+    replicas/own_vitals.cc
     replicas/replica_disks.cc
     replicated_log.cc
     format/roster.cc
+    replicas/repairer.cc
     replicas/roster_keeper.cc
     storage/scrubber.cc
     replicas/segment_intake.cc
     format/segment_names.cc
+    storage/segment_repair.cc
     storage/segment_table.cc
     storage/segment_writer.cc
     storage/set_aside.cc
@@ -53,7 +57,6 @@ fulmar_test(log_test HOT
     log_torture_test.cc
     replicated_log_test.cc
     storage/reserved_space_test.cc
-    storage/scrubber_test.cc
     storage/space_keeper_test.cc
   DEPS fulmar_log_test_node
   LABELS unit core)
@@ -65,9 +68,13 @@ fulmar_test(log_group_torture_test HOT OPTIMISED
 
 fulmar_test(log_contradictions_test SRCS replicas/contradictions_test.cc log_roster_test.cc DEPS fulmar_log_test_node)
 
+fulmar_test(log_fitness_test SRCS log_group_sick_test.cc replicas/fitness_test.cc DEPS fulmar_log_test_node)
+
 fulmar_test(raft_state_test SRCS format/raft_state_test.cc DEPS fulmar_log fulmar_sim)
 
 fulmar_test(log_full_folder_test SRCS storage/full_folder_test.cc DEPS fulmar_log_test_node)
+
+fulmar_test(log_shortage_test SRCS storage/shortage_test.cc DEPS fulmar_log_test_node)
 
 fulmar_bench(log_bench SRCS log_bench.cc DEPS fulmar_log)
 

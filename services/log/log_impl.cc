@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/log/format/segment_names.h"
@@ -29,6 +30,12 @@ std::shared_ptr<char[]> SealedPayloadOf(const common::SharedBytes& bytes) {
   std::shared_ptr<char[]> copy = std::make_shared_for_overwrite<char[]>(bytes.size());
   bytes.view().copy(copy.get(), bytes.size());
   return copy;
+}
+
+// An index that waits for the end of a shortage says nothing about the disk.
+bool IsIndexFull(const StateMachine& machine) {
+  const absl::Status takes = machine.TakesUserRecords();
+  return !takes.ok() && ReasonOf(takes) != Reason::kShortage;
 }
 
 }  // namespace
@@ -77,6 +84,7 @@ LogImpl::LogImpl(LogOptions options, Env env, StateMachine& machine, AppliedPoin
     state_.committed = last_index_;
     state_.committed_end = end_;
   }
+  damaged_at_start_ = std::move(parts.recovered.damaged);
   OnPeers();
 }
 
@@ -90,6 +98,8 @@ void LogImpl::Start() {
     (void)core_->Campaign();
   }
   tick_timer_ = env_.shard.After(options_.tick_interval, Guarded([this] { Tick(); }));
+  repairer_.Start();
+  for (const LogPosition position : std::exchange(damaged_at_start_, {})) repairer_.Suspect(position);
   space_.Maintain();
   SchedulePump();
 }
@@ -109,6 +119,7 @@ absl::Status LogImpl::CanAppend(uint64_t bytes, AppendClass append_class) const 
     FULMAR_RETURN_IF_ERROR(machine_.TakesUserRecords());
     FULMAR_RETURN_IF_ERROR(disks_.watermark());
     FULMAR_RETURN_IF_ERROR(others_full_);
+    FULMAR_RETURN_IF_ERROR(space_.shortage());
   }
   if (!machine_.TakesEntries()) return errors::TooManyRequests(absl::StrCat("the index of shard '", options_.shard_name, "' cannot be written"));
   if (!space_.exhausted()) return absl::OkStatus();
@@ -191,7 +202,7 @@ void LogImpl::ProposeNext() {
   // Growing a file while stopping is slow but possible.
   if (space_.exhausted() && (is_flood || !FitsReserve(kFrameHeaderBytes + payload_bytes)) && !stopping_)
     return FailQueue(errors::TooManyRequests(absl::StrCat("no disk space for shard '", options_.shard_name, "'")));
-  if (!segments_.FitsOpen(kFrameHeaderBytes + payload_bytes) && !segments_.open().empty && !space_.has_spare() && !stopping_)
+  if (!segments_.FitsOpen(kFrameHeaderBytes + payload_bytes) && !segments_.open().empty && !space_.has_spare() && !space_.spare_waits() && !stopping_)
     return;  // the spare is on its way
   // This is the term's first record, so times still never fall within a term (replicas/contradictions.h).
   if (options_.wrong_time != 0 && last_time_ms_ / 1000 == options_.wrong_time && timed_term_ != announced_term_) last_time_ms_ = 0;
@@ -274,6 +285,7 @@ void LogImpl::OnRole(RaftRole role) {
   FailChange(lost);
   lease_.Drop();
   disks_.ForgetOthers();
+  insist_at_.reset();
   roster_.ForgetHeard();
   laggards_.clear();
   store_giver_.ForgetAll();
@@ -299,8 +311,8 @@ void LogImpl::LayOut(const RaftReady& ready, Job& job) {
     frame_bytes += kFrameHeaderBytes +
                    (entry.kind == RaftEntryKind::kConfChange ? entry.conf_change.size() : entry.handle.payload_bytes);
   space_.OnWrite(frame_bytes);
-  // Without a spare the file grows beyond what was prepared: slower, and it happens to Raft's own entries only, and to
-  // single records larger than a segment.
+  // Without a spare the file grows beyond what was prepared: slower, and it happens only to Raft's own entries, to
+  // single records larger than a segment, and during a shortage.
   if (!segments_.FitsOpen(frame_bytes) && !segments_.open().empty && space_.has_spare()) {
     const SpareFile spare = space_.Take();
     SegmentHeader header{.shard_name = options_.shard_name,
@@ -397,6 +409,13 @@ void LogImpl::TruncateTo(LogIndex first_void, Job& job) {
 
 void LogImpl::StartNextJob() {
   if (job_under_way_) return;
+  if (repairer_.wants_writer() && !replacement_.has_value()) {
+    job_under_way_ = true;
+    return repairer_.Write([this] {
+      job_under_way_ = false;
+      Pump();
+    });
+  }
   if (jobs_.empty()) {
     if (!unsynced_ || !(sync_due_ || stopping_)) return;
     jobs_.push_back(std::exchange(unsynced_job_, {}));
@@ -431,8 +450,9 @@ void LogImpl::StartNextJob() {
 
 void LogImpl::GiveToWriter(Job job) {
   job_under_way_ = true;
+  own_vitals_.OnWriteBegin(env_.clock.Steady());
   if (writer_->CanWriteAsync(job.write)) return WriteAsync(std::make_unique<Job>(std::move(job)));
-  env_.writer.Post([writer = writer_, &shard = env_.shard, job = std::move(job),
+  env_.writer.Post([writer = writer_, &shard = env_.shard, &clock = env_.clock, job = std::move(job),
                     written = Guarded([this, truncations = job.truncations](LogIndex last) {
                       if (truncations == truncations_) OnWritten(last);
                     }),
@@ -444,6 +464,7 @@ void LogImpl::GiveToWriter(Job job) {
       if (job.early) shard.Post([written = std::move(written), last = job.last_index]() mutable { written(last); });
       status = writer->Sync();
     }
+    job.ended = clock.Steady();
     shard.Post([done = std::move(done), job = std::move(job), status = std::move(status)]() mutable {
       done(std::move(job), std::move(status));
     });
@@ -452,9 +473,10 @@ void LogImpl::GiveToWriter(Job job) {
 
 void LogImpl::WriteAsync(std::unique_ptr<Job> job) {
   const WriteJob& write = job->write;
-  writer_->WriteAsync(write, [writer = writer_, &shard = env_.shard, job = std::move(job), done = Guarded([this](Job job, absl::Status status) {
+  writer_->WriteAsync(write, [writer = writer_, &shard = env_.shard, &clock = env_.clock, job = std::move(job), done = Guarded([this](Job job, absl::Status status) {
                                 OnJobDone(std::move(job), std::move(status));
                               })](absl::Status status) mutable {
+    job->ended = clock.Steady();
     shard.Post([done = std::move(done), job = std::move(job), status = std::move(status)]() mutable { done(std::move(*job), std::move(status)); });
   });
 }
@@ -473,15 +495,15 @@ void LogImpl::AnswerEarly(LogIndex last) {
 }
 
 void LogImpl::OnJobDone(Job job, absl::Status status) {
-  if (absl::IsResourceExhausted(status) && !stopping_) {
-    // Nothing was promised yet; the same job again when there may be space.
-    space_.OnNoSpace();
+  own_vitals_.OnWriteEnd(job.ended);
+  if (!stopping_) space_.OnWriteEnded(status);
+  if (IsFullOrShort(status) && !stopping_) {
+    // Nothing was promised yet; the same job again when its cause may have ended.
     env_.shard.After(options_.space_retry_interval,
                      Guarded([this, job = std::move(job)]() mutable { GiveToWriter(std::move(job)); }));
     return;
   }
   job_under_way_ = false;
-  job_ticks_ = 0;
   if (!status.ok()) {
     Fault(Annotate(status, absl::StrCat("shard '", options_.shard_name, "'")));
   } else {
@@ -536,13 +558,16 @@ void LogImpl::Tick() {
   tick_timer_ = env_.shard.After(options_.tick_interval, Guarded([this] { Tick(); }));
   core_->Tick();
   LogWarnings();
-  disks_.Tick(space_.exhausted() || !machine_.TakesUserRecords().ok(), space_.KeptToClean());
+  disks_.Tick(space_.exhausted() || IsIndexFull(machine_), space_.KeptToClean());
   if (has_peers_ && role_ == RaftRole::kLeader) stalled_.Tick(core_->Peers(), committed_);
   else stalled_.Clear();
   WeighDisks();
   LogRoster();
   if (has_peers_ && !stopped_) {
-    WatchDisk();
+    own_vitals_.SetDamaged(repairer_.IsStuck());
+    own_vitals_.SetShort(!space_.shortage().ok());
+    own_vitals_.Tick(env_.clock.Steady());
+    HandOverIfAiling();
     RenewLease();
     FollowBegin();
     store_giver_.ForgetIdle();
@@ -576,7 +601,7 @@ void LogImpl::FailProposed(const absl::Status& why) {
 
 void LogImpl::Fault(const absl::Status& why) {
   if (!fault_.ok()) return;
-  const bool is_full = stopping_ && absl::IsResourceExhausted(why);
+  const bool is_full = stopping_ && IsFullOrShort(why);
   GiveUp(is_full || absl::IsDataLoss(why) ? why : absl::DataLossError(why.message()));
   if (!is_full) machine_.OnFault(fault_);
 }
@@ -596,13 +621,14 @@ void LogImpl::Stop(absl::AnyInvocable<void() &&> done) {
   stopping_ = true;
   space_.Stop();
   replacer_.Stop();
+  repairer_.Stop();
   store_intake_.Stop();
   SchedulePump();
 }
 
 void LogImpl::MaybeFinishStop() {
   if (!stopping_ || job_under_way_ || reads_under_way_ > 0 || reading_for_apply_ || reading_for_laggards_ || replacer_.busy() ||
-      space_.busy() || store_intake_.writing() || store_giver_.busy())
+      space_.busy() || store_intake_.writing() || store_giver_.busy() || repairer_.busy())
     return;
   if (started_ && fault_.ok() && !stopped_) {
     // Without a majority nothing more gets committed: those who wait learn it from the client's own timeout, not from us.
@@ -654,7 +680,9 @@ LogStats LogImpl::Stats() const {
   stats.space = space_.exhausted() ? errors::TooManyRequests(absl::StrCat("no disk space in ", options_.dir, " for shard '", options_.shard_name, "'")) : disks_.watermark();
   stats.space.Update(others_full_);
   stats.space_low = disks_.low();
+  stats.shortage = space_.shortage();
   stats.fault = fault_;
+  repairer_.Show(stats);
   return stats;
 }
 

@@ -20,8 +20,11 @@
 #include "services/log/raft/stalled_peers.h"
 #include "services/log/replicas/catch_up_pace.h"
 #include "services/log/replicas/commit_note.h"
+#include "services/log/replicas/fitness.h"
 #include "services/log/replicas/log_replacer.h"
+#include "services/log/replicas/own_vitals.h"
 #include "services/log/replicas/past_begins.h"
+#include "services/log/replicas/repairer.h"
 #include "services/log/replicas/replica_disks.h"
 #include "services/log/replicas/replica_formats.h"
 #include "services/log/replicas/roster_keeper.h"
@@ -78,6 +81,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void JoinCluster(uint64_t cluster) override;
   void ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocable<void(absl::Status) &&> done) override;
   absl::Status TransferLeader(uint64_t id) override;
+  void SetSymptom(Symptom symptom, bool is_present) override { own_vitals_.Set(symptom, is_present); }
   void Stop(absl::AnyInvocable<void() &&> done) override;
 
  private:
@@ -89,6 +93,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
     LogIndex last_index;
     bool early = false;         // holds records that are answered after the write
     uint64_t truncations = 0;   // of the log before this was laid out
+    absl::Duration ended = {};  // steady time at which the disk had finished it
   };
   // A payload from the leader, until its entry is laid out.
   struct Incoming {
@@ -136,7 +141,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void FailChange(const absl::Status& why);
   bool HandOver();
   bool TakesPart(const RaftPeer& peer) const;
-  void WatchDisk();
+  void HandOverIfAiling();
   void ReplaceLog();
   void OnReplaced(const BeginOffer& offer, absl::Status status);
   bool DeniesAcknowledged(const ReplicaMessage& message) const;
@@ -182,6 +187,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void RequestSync();
 
   bool Announced() const { return announced_term_.has_value(); }
+  LogIndex LastSettled() const { return replacement_.has_value() ? LogIndex() : std::min(committed_, durable_index_); }
   LogIndex LastApplied() const { return {next_apply_.next_index.value - 1}; }
 
   const LogOptions options_;
@@ -249,8 +255,14 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   StoreIntake store_intake_;
   ReplicaDisks disks_;
   CommitNote commit_note_{options_.dir, env_, {.on_written = [this] { OnCommitNoted(); }, .on_ready = [this] { NoteCommit(); }}};
+  Repairer repairer_{options_, env_, {segments_, state_, writer_, cold_}, {.settled = [this] { return LastSettled(); }, .on_change = [this] { SchedulePump(); }}};
   ReplicaFormats formats_;
   StalledPeers stalled_;
+  OwnVitals own_vitals_{options_};
+  absl::btree_map<uint64_t, Vitals> others_vitals_;  // by replica, as they said last
+  HandoverPace handover_pace_;
+  uint32_t silent_ticks_ = 0;                    // for so long it sends nothing, so that the others elect one of themselves
+  std::optional<absl::Duration> insist_at_;      // when this leader stops waiting for StateMachine::PrepareHandover()
   absl::Status others_full_;                     // why this leader takes no user records although its own disk has space
   std::optional<absl::Duration> hand_over_until_;  // when stopping
 
@@ -263,7 +275,6 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   // The writer.
   std::deque<Job> jobs_;
   bool job_under_way_ = false;
-  uint32_t job_ticks_ = 0;          // for which it has been
   bool unsynced_ = false;           // something was written and not synced
   Job unsynced_job_;                // the last of those
   bool sync_due_ = false;
@@ -294,6 +305,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
     std::vector<ReadDone> done;  // for each place
   };
   std::vector<GatheredReads> gathered_;
+  std::vector<LogPosition> damaged_at_start_;
   absl::Status fault_;
   uint64_t appended_records_ = 0, appended_bytes_ = 0, syncs_ = 0;
 };

@@ -30,6 +30,8 @@ constexpr absl::Duration kAfterDamage = absl::Seconds(1);
 constexpr int64_t kMaxLagOfFollowers = 1000;
 // In election timeouts: a follower that takes no entry for so long counts as away.
 constexpr uint64_t kLongestStall = 5;
+// In election timeouts: a follower campaigns within two.
+constexpr uint32_t kSilenceForElection = 3;
 
 // Whether a replica lacks more than a little, and has lacked it for longer than its link should need. Without `first_lacking`, that entry has left the
 // cache, and may lie anywhere between `begin` and `end`.
@@ -97,7 +99,8 @@ void LogImpl::Send(const RaftMessage& message) {
   }
   if (message.snapshot_index.value != 0 && SharesFarSegments()) out.offered_with_far = LastApplied();
   if (role_ != RaftRole::kLeader) out.disk = disks_.own();
-  env_.transport->Send(std::move(out));
+  if (out.payloads.empty()) out.vitals = own_vitals_.vitals();
+  if (silent_ticks_ == 0) env_.transport->Send(std::move(out));
   // It only says where to begin. Whether it arrived shows when the follower is offered what comes next.
   if (message.snapshot_index.value != 0) core_->ReportSnapshot(message.to, true);
 }
@@ -154,6 +157,7 @@ bool LogImpl::AdmitSender(const ReplicaMessage& message) {
 void LogImpl::Step(ReplicaMessage message) {
   // A leader that stops still has to hear who has what.
   if (!started_ || stopped_ || !fault_.ok() || (stopping_ && role_ != RaftRole::kLeader)) return;
+  if (message.store_chunk.frames_from.value != 0) return repairer_.OnMessage(message);
   if (message.store_chunk.copy != 0) return OnStoreChunk(std::move(message.store_chunk), std::max(message.store_format, 1u));
   if (!AdmitSender(message)) return;
   if (const absl::Status agrees = CheckAgreesWithCommitted(message, state_.term, tail_, next_apply_); !agrees.ok()) {
@@ -189,6 +193,8 @@ void LogImpl::Step(ReplicaMessage message) {
   }
   if (stepped.ok()) {
     if (message.disk.replica != 0 && role_ == RaftRole::kLeader) disks_.Hear(message.disk);
+    // A follower of an earlier version names itself only in its disk report.
+    if (const uint64_t sender = std::max(message.vitals.replica, message.disk.replica); sender != 0) others_vitals_[sender] = message.vitals;
     formats_.Hear(message);
     all_due_ = all_due_ || message.payloads.empty();
     heard_ = env_.clock.Steady();
@@ -305,10 +311,13 @@ void LogImpl::OnReadForLaggards(LogIndex first, absl::StatusOr<ColdReader::Run> 
     // Never spread; another replica may have it whole.
     pause = kAfterDamage;
     unreadable_ = first;
-    FULMAR_LOG_EVERY(absl::Seconds(10), kError, absl::IsDataLoss(run.status()) ? "log_damaged" : "log_unreadable",
-                     {{"shard", options_.shard_name}, {"error", run.status()}});
+    FULMAR_LOG_EVERY(absl::Seconds(10), kError, "log_unreadable", {{"shard", options_.shard_name}, {"error", run.status()}});
+    if (!absl::IsUnavailable(run.status())) repairer_.Suspect(segments_.FindEntry(first)->header.base);
     // Nothing can be committed behind an entry that this leader cannot pass on, and the others elect nobody while they hear from it.
-    if (absl::IsDataLoss(run.status()) && role_ == RaftRole::kLeader && first > committed_) Fault(run.status());
+    if (absl::IsDataLoss(run.status()) && role_ == RaftRole::kLeader && first > committed_) {
+      repairer_.GiveUp(run.status());
+      Fault(run.status());
+    }
   }
   core_->ProvideEntries(first, entries.empty() ? Term{} : run->previous_term, entries);
   SchedulePump();
@@ -364,6 +373,7 @@ void LogImpl::ReplaceLog() {
   const int64_t far_bytes = offer->far.empty() ? 0 : offer->far.back().base.value - offer->far.front().base.value;
   FULMAR_LOG(kInfo, "log_begins_anew", {{"shard", options_.shard_name}, {"behind", snapshot.index.value}, {"had", last_index_.value}, {"referenced_bytes", far_bytes}});
   space_.ForgetRecycled();
+  repairer_.Forget();
   replacer_.Replace(state_, *offer, [this, offer = *offer](absl::Status status) { OnReplaced(offer, std::move(status)); });
 }
 
@@ -437,12 +447,19 @@ ReplicaGroup LogImpl::Replicas() const {
                                   last_index_.value > 0 && leader_applied_.value - LastApplied().value <= kMaxLagOfFollowers,
                      .changing = (change_.has_value() && !change_->is_of_roster) || !state_.voters_outgoing.empty(),
                      .older_replica = formats_.OlderThan(machine_.NewestStoreFormat(), state_, leader)};
-  for (const RaftPeer& peer : core_->Peers())
-    group.replicas.push_back({.id = peer.id,
-                              .voter = peer.voter,
-                              .active = TakesPart(peer),
-                              .matched = peer.id == options_.node_id ? durable_index_ : peer.matched,
-                              .disk = disks_.Of(peer.id)});
+  for (const RaftPeer& peer : core_->Peers()) {
+    const bool is_own = peer.id == options_.node_id;
+    ReplicaState replica{.id = peer.id,
+                         .voter = peer.voter,
+                         // A follower hears only of its leader.
+                         .active = role_ == RaftRole::kLeader ? TakesPart(peer) : is_own || peer.id == leader,
+                         .matched = is_own ? durable_index_ : peer.matched,
+                         .disk = disks_.Of(peer.id)};
+    if (is_own) replica.vitals = own_vitals_.vitals();
+    else if ((replica.active || peer.recently_active) && others_vitals_.contains(peer.id)) replica.vitals = others_vitals_.at(peer.id);
+    group.replicas.push_back(replica);
+  }
+  JudgeFitness(group, options_.room_to_lead);
   return group;
 }
 
@@ -542,17 +559,28 @@ absl::Status LogImpl::TransferLeader(uint64_t id) {
   return absl::OkStatus();
 }
 
-// Raft does not notice a leader whose disk stands still, because its heartbeats go on. It gives way only to a majority that has written what it could not.
-void LogImpl::WatchDisk() {
-  if (!job_under_way_ || ++job_ticks_ % (2 * options_.election_ticks) != 0 || role_ != RaftRole::kLeader) return;
-  std::vector<uint64_t> ahead;
-  for (const RaftPeer& peer : core_->Peers()) {
-    if (peer.voter && peer.id != options_.node_id && peer.matched >= last_index_) ahead.push_back(peer.id);
+// Raft does not notice a leader that is only sick, because its heartbeats go on.
+void LogImpl::HandOverIfAiling() {
+  if (silent_ticks_ > 0) --silent_ticks_;
+  if (role_ != RaftRole::kLeader || !fault_.ok()) return;
+  const ReplicaGroup group = Replicas();
+  const Ailment ailment = AilmentToFlee(group);
+  if (ailment == Ailment::kNone) return;
+  const absl::Duration now = env_.clock.Steady();
+  if (handover_pace_.Allows(now)) {
+    handover_pace_.OnAttempt(now);
+    FULMAR_LOG(kWarn, "leader_hands_over", {{"shard", options_.shard_name}, {"ailment", NameOf(ailment)}, {"to", group.successor}});
+    // With these, the state machine may be unable to save anything, and clients are waiting.
+    const bool is_urgent = ailment == Ailment::kNetwork || ailment == Ailment::kSlowDisk || ailment == Ailment::kShortage;
+    const absl::Duration patience = is_urgent ? options_.election_ticks * options_.tick_interval : absl::InfiniteDuration();
+    insist_at_ = machine_.PrepareHandover(group.successor) ? now + patience : now;
   }
-  if (2 * ahead.size() <= state_.voters.size()) return;
-  const uint64_t next = ahead[job_ticks_ / (2 * options_.election_ticks) % ahead.size()];
-  FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "leader_disk_stalled", {{"shard", options_.shard_name}, {"hands_over_to", next}});
-  TransferLeader(next).IgnoreError();
+  if (now < insist_at_.value_or(absl::InfiniteDuration())) return;
+  insist_at_.reset();
+  // Raft lets only a replica that has every entry take over, and a bad network may never bring it the last ones.
+  const bool is_behind = std::ranges::find(group.replicas, group.successor, &ReplicaState::id)->matched < last_index_;
+  if (ailment == Ailment::kNetwork && is_behind) silent_ticks_ = kSilenceForElection * options_.election_ticks;
+  else if (!core_->Status().hands_over) TransferLeader(group.successor).IgnoreError();
 }
 
 // A leader that stops lets another one take over first, so that nobody waits for an election. True: not done yet.
@@ -561,14 +589,8 @@ bool LogImpl::HandOver() {
   const absl::Duration now = env_.clock.Steady();
   if (hand_over_until_.has_value()) return now < *hand_over_until_;
   hand_over_until_ = now + options_.tick_interval * options_.election_ticks;
-  uint64_t best = 0;
-  LogIndex matched;
-  for (const RaftPeer& peer : core_->Peers()) {
-    if (!peer.voter || peer.id == options_.node_id || !peer.recently_active || peer.matched <= matched) continue;
-    best = peer.id;
-    matched = peer.matched;
-  }
-  return best != 0 && TransferLeader(best).ok();
+  const uint64_t next = Replicas().successor;
+  return next != 0 && TransferLeader(next).ok();
 }
 
 }  // namespace fulmar::log

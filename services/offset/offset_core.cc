@@ -54,11 +54,14 @@ OffsetCore::~OffsetCore() = default;
 
 // Nothing of ours runs yet, so no thread needs to be proved.
 absl::Status OffsetCore::Init() ABSL_NO_THREAD_SAFETY_ANALYSIS {
-  constexpr char kIndex[] = "offset index (`fulmar index rebuild` makes it again from the log)";
-  FULMAR_RETURN_IF_ERROR(Annotate(index::CheckIndexFormat(env_.kv), kIndex));
-  FULMAR_RETURN_IF_ERROR(Annotate(state_.Load(), kIndex));
+  absl::Status loaded = index::CheckIndexFormat(env_.kv);
+  if (loaded.ok()) loaded = state_.Load();
+  const log::AppliedPoint applied = index::ReadApplied(env_.kv);
+  loaded.Update(env_.kv.damage());
+  env_.kv.ReportDamage(loaded);  // so that the caller does not blame the log
+  FULMAR_RETURN_IF_ERROR(Annotate(loaded, "offset index"));
   format_version_ = FormatVersionOrZero();
-  FULMAR_ASSIGN_OR_RETURN(log_, log::ReplicatedLog::Open(options_.log, env_, *this, index::ReadApplied(env_.kv)));
+  FULMAR_ASSIGN_OR_RETURN(log_, log::ReplicatedLog::Open(options_.log, env_, *this, applied));
   return absl::OkStatus();
 }
 
@@ -99,6 +102,9 @@ void OffsetCore::GetStatus(absl::AnyInvocable<void(OffsetStatus) &&> done) {
       status.losses = recovery_.record().losses;
       status.stuck_deletions = names_.Stuck(kStuckInStatus);
     }
+    if (status.health.ok()) status.health = status.log.shortage;
+    // The replay may wait for the repair.
+    if (!status.serving && status.log.fault.ok() && !status.log.damage.ok()) status.health = status.log.damage;
     if (status.health.ok() && !status.index.healthy) status.health = absl::UnavailableError(status.index.problem);
     std::move(done)(std::move(status));
   });
@@ -242,6 +248,10 @@ void OffsetCore::TransferLeader(uint64_t id, index::DoneStatus done) {
   env_.shard.Post([this, id, done = std::move(done)]() mutable { std::move(done)(log_->TransferLeader(id)); });
 }
 
+void OffsetCore::SetSymptom(log::Symptom symptom, bool is_present) {
+  env_.shard.Post([this, symptom, is_present] { log_->SetSymptom(symptom, is_present); });
+}
+
 // Only internal records are appended here: the log's reserve serves them, and says itself when that is used up. The ledger spares it.
 void OffsetCore::OnSpace(bool exhausted) {
   kShardThread.AssertHeld(env_.shard);
@@ -253,6 +263,7 @@ void OffsetCore::OnSpace(bool exhausted) {
 void OffsetCore::WhenLeading(WithStatus run) {
   env_.shard.Post([this, run = std::move(run)]() mutable {
     kShardThread.AssertHeld(env_.shard);
+    if (!env_.kv.damage().ok()) return std::move(run)(absl::UnavailableError(env_.kv.damage().message()));
     if (phase_ == Phase::kLeading && log_->HoldsLease()) return std::move(run)(absl::OkStatus());
     if ((phase_ != Phase::kStarting && phase_ != Phase::kLeading) || LeaderElsewhere() != 0) return std::move(run)(Refusal());
     if (waiting_for_leader_.size() >= options_.max_waiting) {

@@ -93,6 +93,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void Replicas(index::Done<log::ReplicaGroup> done) override;
   void ChangeMembers(std::vector<log::MemberChange> changes, index::DoneStatus done) override;
   void TransferLeader(uint64_t id, index::DoneStatus done) override;
+  void SetSymptom(log::Symptom symptom, bool is_present) override;
   // As ReplicatedLog::JoinCluster(), unless the log has a cluster. Shards take theirs from this service.
   void NameCluster(uint64_t cluster);
 
@@ -176,7 +177,7 @@ class OffsetCore final : public index::ProgressStore, public index::DefinitionSt
   void OnFault(const absl::Status& why) override;
   void OnSpace(bool exhausted) override;
   uint32_t FormatVersion() const override { return format_version_; }
-  bool TakesEntries() const override { return !env_.kv.overfull(); }
+  bool TakesEntries() const override { return !env_.kv.overfull() && env_.kv.damage().ok(); }
   void OnLease() override;
   void OnLeaderBegin(LogPosition begin) override;
   void Forget(absl::AnyInvocable<void() &&> done) override;

@@ -3,7 +3,6 @@ fulmar_library(fulmar_replication_bytes SRCS replica_wire.cc DEPS fulmar_common 
 
 fulmar_library(fulmar_replication
   SRCS
-    crowded_leader.cc
     peer_link.cc
     replica_joiner.cc
     replica_metrics.cc
@@ -13,7 +12,6 @@ fulmar_library(fulmar_replication
 
 fulmar_test(replication_test
   SRCS
-    crowded_leader_test.cc
     replica_joiner_test.cc
     replica_transport_test.cc
     replica_wire_convert_test.cc

@@ -139,7 +139,7 @@ void PeerLink::Connect(const std::string& host, const absl::StatusOr<std::vector
   if (closed_) return;
   if (!addresses.ok()) return Retry(addresses.status());
   client_ = std::make_unique<common::Http2Client>(env_.loop, peer_.address, *addresses,
-                                                  common::Http2Client::Options{.ping_after = options_.ping_after, .tls = tls_, .host = host});
+                                                  common::Http2Client::Options{.ping_after = options_.ping_after, .tls = tls_, .host = host, .grace = grace_});
   security::AccessControl::OwnProof proof;
   if (env_.access != nullptr) proof = env_.access->SignOwnCall();
   common::Http2Fields fields = {{":method", "POST"},
@@ -173,7 +173,10 @@ void PeerLink::OnStreamEnd(const absl::Status& why) {
 }
 
 void PeerLink::Retry(const absl::Status& why) {
-  if (client_ != nullptr) client_->Close();
+  if (client_ != nullptr) {
+    grace_ = client_->grace();
+    client_->Close();
+  }
   client_.reset();
   ending_ = false;
   connected_.Set(0);

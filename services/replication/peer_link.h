@@ -96,6 +96,7 @@ class PeerLink final : public std::enable_shared_from_this<PeerLink> {
   PeerStream entries_, others_;
   common::Executor::TimerId retry_timer_ = 0;
   absl::Duration pause_;
+  absl::Duration grace_;  // of the last client
   bool accepted_ = false;  // the peer has taken a stream of this connection
   bool ending_ = false;    // Retry() comes
   bool closed_ = false;

@@ -96,11 +96,7 @@ void ReplicaJoiner::AskWhetherMember(uint64_t id) {
 
 void ReplicaJoiner::SeenByLeaver(const log::ReplicaGroup& group) {
   if (group.leader != group.own) return Ask(group.own, {admin::v1::REPLICA_CHANGE_KIND_REMOVE}, left_);
-  const log::ReplicaState* next = nullptr;
-  for (const log::ReplicaState& replica : group.replicas)
-    if (replica.id != group.own && replica.voter && replica.active && (next == nullptr || next->matched < replica.matched)) next = &replica;
-  if (next != nullptr) own_.TransferLeader(next->id, [](const absl::Status&) {});
-  LookLater();
+  LookLater();  // A damaged log hands over by itself.
 }
 
 void ReplicaJoiner::Ask(uint64_t id, Changes changes, std::function<void()> done) {

@@ -53,6 +53,7 @@ class FillingLeader final : public common::RpcService, public log::ReplicaContro
   }
   void ChangeMembers(std::vector<log::MemberChange>, absl::AnyInvocable<void(absl::Status) &&>) override {}
   void TransferLeader(uint64_t, absl::AnyInvocable<void(absl::Status) &&>) override {}
+  void SetSymptom(log::Symptom, bool) override {}
 
   std::atomic<admin::v1::ReplicaChangeKind> fails_once = admin::v1::REPLICA_CHANGE_KIND_REMOVE;
   std::atomic<bool> is_member = true;

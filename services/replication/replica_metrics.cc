@@ -17,7 +17,8 @@ void ReplicaMetrics::Show(const log::ReplicaGroup& group) {
   for (const uint64_t id : before) {
     if (std::count(shown_.begin(), shown_.end(), id) > 0) continue;
     for (const char* const name :
-         {"fulmar_replication_lag_entries", "fulmar_replication_disk_free_bytes", "fulmar_replication_disk_full"})
+         {"fulmar_replication_lag_entries", "fulmar_replication_disk_free_bytes", "fulmar_replication_disk_full",
+          "fulmar_replication_slow_disk", "fulmar_replication_bad_network"})
       metrics_.Remove(name, {{"log", log_name_}, {"peer", absl::StrCat(id)}});
   }
   if (group.leader != group.own) return;
@@ -33,6 +34,16 @@ void ReplicaMetrics::ShowReplica(const log::ReplicaState& replica, LogIndex last
                   {{"log", log_name_}, {"peer", peer}})
         .Set(static_cast<double>(last.value - replica.matched.value));
   }
+  metrics_
+      .AddGauge("fulmar_replication_slow_disk",
+                "1 while the writes of a replica take much longer than those of a majority, as its leader knows.",
+                {{"log", log_name_}, {"peer", peer}})
+      .Set(replica.ailment == log::Ailment::kSlowDisk ? 1 : 0);
+  metrics_
+      .AddGauge("fulmar_replication_bad_network",
+                "1 while large messages get lost between a replica and most other servers, as its leader knows.",
+                {{"log", log_name_}, {"peer", peer}})
+      .Set(replica.ailment == log::Ailment::kNetwork ? 1 : 0);
   if (replica.disk.replica == 0) return;  // an earlier version says nothing
   metrics_
       .AddGauge("fulmar_replication_disk_free_bytes", "Free space on the disk of a replica, as its leader knows.",

@@ -37,6 +37,8 @@ std::string ChunkHead(const log::StoreChunk& chunk) {
   write.NumberIfSet(5, chunk.last ? 1 : 0);
   write.NumberIfSet(6, chunk.checksum);
   write.NumberIfSet(8, chunk.far_segments ? 1 : 0);
+  write.NumberIfSet(9, chunk.frames_from.value);
+  write.NumberIfSet(10, chunk.frames_at.value);
   if (!chunk.rows.empty()) write.Head(7, chunk.rows.size());
   return head;
 }
@@ -47,6 +49,19 @@ std::string Bytes(const log::DiskReport& disk) {
   write.NumberIfSet(1, static_cast<int64_t>(disk.replica));
   write.NumberIfSet(2, static_cast<int64_t>(disk.free_bytes));
   write.NumberIfSet(3, disk.full ? 1 : 0);
+  return bytes;
+}
+
+std::string Bytes(const log::Vitals& vitals) {
+  std::string bytes;
+  wire::Writer write(bytes);
+  write.NumberIfSet(1, static_cast<int64_t>(vitals.replica));
+  write.NumberIfSet(2, absl::ToInt64Microseconds(vitals.write_time));
+  write.NumberIfSet(3, vitals.writes_slowly ? 1 : 0);
+  write.NumberIfSet(4, absl::ToInt64Microseconds(vitals.unreached));
+  write.NumberIfSet(5, vitals.damaged ? 1 : 0);
+  write.NumberIfSet(6, vitals.wrong_clock ? 1 : 0);
+  write.NumberIfSet(7, vitals.is_short ? 1 : 0);
   return bytes;
 }
 
@@ -93,6 +108,24 @@ bool DecodeDisk(std::string_view bytes, log::DiskReport& out) {
   return in.ok();
 }
 
+bool DecodeVitals(std::string_view bytes, log::Vitals& out) {
+  wire::Reader in(bytes);
+  while (in.Next()) {
+    if (!in.Is(WireType::kVarint)) continue;
+    switch (in.field()) {
+      case 1: out.replica = in.varint(); break;
+      case 2: out.write_time = absl::Microseconds(static_cast<int64_t>(in.varint())); break;
+      case 3: out.writes_slowly = in.varint() != 0; break;
+      case 4: out.unreached = absl::Microseconds(static_cast<int64_t>(in.varint())); break;
+      case 5: out.damaged = in.varint() != 0; break;
+      case 6: out.wrong_clock = in.varint() != 0; break;
+      case 7: out.is_short = in.varint() != 0; break;
+      default: break;
+    }
+  }
+  return in.ok();
+}
+
 bool DecodeChunk(std::string_view bytes, const SharedBytes& all, log::StoreChunk& out) {
   wire::Reader in(bytes);
   while (in.Next()) {
@@ -111,6 +144,8 @@ bool DecodeChunk(std::string_view bytes, const SharedBytes& all, log::StoreChunk
       case 8:
         if (in.Is(WireType::kVarint)) out.far_segments = in.varint() != 0;
         break;
+      case 9: Number(in, out.frames_from); break;
+      case 10: Number(in, out.frames_at); break;
       default: break;
     }
   }
@@ -149,6 +184,7 @@ std::vector<OutBytes> EncodeReplicaMessage(const Sender& from, log::ReplicaMessa
   write.NumberIfSet(16, message.standing.members_index.value);
   write.NumberIfSet(17, static_cast<int64_t>(message.standing.folder_of_receiver));
   write.NumberIfSet(20, from.newest_format_version);
+  if (message.vitals.replica != 0) write.BytesIfSet(21, Bytes(message.vitals));
   for (log::ReplicaPayload& payload : message.payloads) {
     const std::string head = PayloadHead(payload);
     AddPart(parts, 7, head, std::move(payload.bytes));
@@ -196,6 +232,9 @@ bool DecodeReplicaMessage(const SharedBytes& bytes, Sender& from, log::ReplicaMe
       case 17: Number(in, message.standing.folder_of_receiver); break;
       case 20:
         if (in.Is(WireType::kVarint)) from.newest_format_version = static_cast<uint32_t>(in.varint());
+        break;
+      case 21:
+        if (in.Is(WireType::kBytes) && !DecodeVitals(in.bytes(), message.vitals)) return false;
         break;
       default: break;
     }

@@ -61,6 +61,16 @@ class ReplicaWireTest : public ::testing::Test {
       disk->set_full(Below(2) == 0);
     }
     if (Below(3) == 0) {
+      v1::Vitals* const vitals = message.mutable_vitals();
+      vitals->set_replica(1 + static_cast<uint64_t>(Number()) / 2);
+      vitals->set_write_micros(static_cast<uint64_t>(Number()));
+      vitals->set_writes_slowly(Below(2) == 0);
+      vitals->set_unreached_micros(static_cast<uint64_t>(Number()));
+      vitals->set_damaged(Below(2) == 0);
+      vitals->set_wrong_clock(Below(2) == 0);
+      vitals->set_is_short(Below(2) == 0);
+    }
+    if (Below(3) == 0) {
       v1::StoreChunk* const chunk = message.mutable_store_chunk();
       chunk->set_copy(1 + static_cast<uint64_t>(Number()) / 2);
       chunk->set_number(static_cast<uint64_t>(Number()));
@@ -101,6 +111,15 @@ v1::ReplicaMessage ToProto(const Sender& from, const log::ReplicaMessage& in) {
   out.set_folder(in.standing.folder);
   out.set_members_index(in.standing.members_index.value);
   out.set_folder_of_receiver(in.standing.folder_of_receiver);
+  if (const log::Vitals& vitals = in.vitals; vitals != log::Vitals()) {
+    out.mutable_vitals()->set_replica(vitals.replica);
+    out.mutable_vitals()->set_write_micros(static_cast<uint64_t>(absl::ToInt64Microseconds(vitals.write_time)));
+    out.mutable_vitals()->set_writes_slowly(vitals.writes_slowly);
+    out.mutable_vitals()->set_unreached_micros(static_cast<uint64_t>(absl::ToInt64Microseconds(vitals.unreached)));
+    out.mutable_vitals()->set_damaged(vitals.damaged);
+    out.mutable_vitals()->set_wrong_clock(vitals.wrong_clock);
+    out.mutable_vitals()->set_is_short(vitals.is_short);
+  }
   for (const log::ReplicaPayload& payload : in.payloads) {
     v1::EntryPayload* const to = out.add_payloads();
     to->set_index(payload.index.value);
@@ -175,6 +194,7 @@ TEST_F(ReplicaWireTest, DamagedBytesAreTakenAsTheGeneratedParserTakesThem) {
     expected.DiscardUnknownFields();
     if (expected.store_chunk().copy() == 0) expected.clear_store_chunk();
     if (expected.disk().replica() == 0) expected.clear_disk();
+    if (expected.vitals().ByteSizeLong() == 0) expected.clear_vitals();
     if (expected.history().ByteSizeLong() == 0) expected.clear_history();
 
     Sender from;

@@ -88,6 +88,8 @@ tests:
       - {series: 'fulmar_security_certificate_expiry_timestamp_seconds{instance="a"}', values: '86400x60'}
       - {series: 'process_open_fds{instance="a"}', values: '90x60'}
       - {series: 'process_max_fds{instance="a"}', values: '100x60'}
+      - {series: 'fulmar_grpc_connections{instance="crowded"}', values: '450x60'}
+      - {series: 'fulmar_grpc_max_connections{instance="crowded"}', values: '456x60'}
       - {series: 'fulmar_grpc_connections{instance="a"}', values: '80x60'}
       - {series: 'fulmar_log_space_low{instance="a",log="broker"}', values: '1x60'}
       - {series: 'fulmar_tier_failing{instance="a"}', values: '1x60'}
@@ -130,7 +132,7 @@ tests:
           - {labels: '{alertname="FulmarTransactionsStayOpen"}', value: 1}
           - {labels: '{alertname="FulmarClientsRefused"}', value: 1}
           - {labels: '{alertname="FulmarDelayLevelsDiffer"}', value: 1}
-          - {labels: '{alertname="FulmarFewDescriptors"}', value: 1}
+          - {labels: '{alertname="FulmarFewDescriptors"}', value: 2}
           - {labels: '{alertname="FulmarCertificateExpires"}', value: 1}
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname="FulmarGroupFallsBehind"})
         eval_time: 50m
@@ -201,6 +203,20 @@ tests:
         exp_samples:
           - {labels: '{instance="ahead"}', value: 1}
           - {labels: '{instance="behind"}', value: 1}
+
+  - name: a replica with a slow disk or a bad network is named, also across a change of leader
+    interval: 30s
+    input_series:
+      - {series: 'fulmar_replication_slow_disk{job="a",instance="a-0",log="broker",peer="1"}', values: '1 stale'}
+      - {series: 'fulmar_replication_slow_disk{job="a",instance="a-1",log="broker",peer="1"}', values: '_ 1x9'}
+      - {series: 'fulmar_replication_slow_disk{job="a",instance="a-1",log="broker",peer="2"}', values: '0 1 0x8'}
+      - {series: 'fulmar_replication_bad_network{job="a",instance="a-1",log="broker",peer="3"}', values: '1x10'}
+    promql_expr_test:
+      - expr: count by (alertname, peer) (ALERTS{alertstate="firing", alertname=~"FulmarReplica(SlowDisk|BadNetwork)"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="FulmarReplicaSlowDisk",peer="1"}', value: 1}
+          - {labels: '{alertname="FulmarReplicaBadNetwork",peer="3"}', value: 1}
 
   - name: a zone with most replicas of a shard is named, and so is an issuer that is away
     interval: 1m

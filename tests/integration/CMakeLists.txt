@@ -4,7 +4,7 @@ fulmar_test(integration_test LABELS integration
        round_trip_test.cc security_test.cc send_rules_test.cc server_process.cc settings_test.cc transactions_test.cc transport_test.cc unserved_test.cc ../../services/fulmar/process/rpc_rights.cc
   DEPS fulmar_stubs fulmar_security fulmar::grpc fulmar::json)
 
-# Servers preload these. One answers EIO from fdatasync once told to, and the other gives a server a wrong clock.
+# Servers preload these. One makes fdatasync fail or take its time once told to, and the other gives a server a wrong clock.
 foreach(name failing_sync shifted_clock)
   add_library(fulmar_${name} SHARED ${name}.cc)
   fulmar_setup_target(fulmar_${name})

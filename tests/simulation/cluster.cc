@@ -140,6 +140,8 @@ void Cluster::Storm(absl::Duration length) {
     }
     RestartFaulted();
     Strike();
+    if (Below(20) == 0) SickenForAWhile();
+    if (Below(15) == 0) RunShort();
     if (Below(25) == 0) AttachForeignFolder();
     if (Below(10) == 0) MoveMachine();
     // The snapshots are those of the first replicas.
@@ -172,6 +174,7 @@ void Cluster::RestartFaulted() {
     if (report.format_version > kFirstFormatVersion && (world_.may_go_back || machine->is_older))
       world_.history.Problem(absl::StrCat("replica ", id, " has a format version that the older program cannot read"));
     if (report.fault.ok()) continue;
+    CheckIsNoShortage(id, report.fault);
     if (Below(2) == 0) {
       machine->Kill();
     } else {
@@ -552,7 +555,9 @@ void Cluster::MendAll() {
   world_.LatestWall();
   for (const auto& [id, machine] : world_.machines) {
     machine->files.SetCapacity(std::nullopt);
+    machine->files.SetShortage(0);
     machine->clock.wall_offset = {};
+    Cure(*machine);
     if (machine->running()) {
       machine->Resume();
     } else {

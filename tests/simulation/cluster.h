@@ -41,6 +41,8 @@ class Cluster {
   void CheckUsedTopics();
   // Instead of a storm, too.
   void RestartOnFullDisks();
+  // Likewise. The leader of the first shard, or of the offset service, gets a slow disk or a bad network.
+  void OutlastSickLeader(bool of_offsets, log::Ailment ailment);
   // Answers whether all went well; problems() says what did not.
   bool CalmDown();
 
@@ -74,6 +76,11 @@ class Cluster {
   void RunWatched(absl::Duration time);
   void FreezeInElection();
   void FillDisks();
+  void RunShort();
+  void CheckIsNoShortage(uint64_t id, const absl::Status& fault);
+  void Sicken(Machine& machine, log::Ailment ailment);
+  void SickenForAWhile();
+  void Cure(Machine& machine);
   void UseUpReserves();
   void StartStranger();
   void RemoveStranger();

@@ -65,6 +65,8 @@ Machine::~Machine() = default;
 void Machine::Transport::Send(log::ReplicaMessage message) {
   // Another process at that address refuses the message.
   if (machine_.finder() != nullptr && machine_.finder()->ReplicaAt(message.to) != world_.Find(message.to)) return;
+  const auto is_large = [](const log::ReplicaPayload& payload) { return payload.bytes.size() > 1400; };
+  if (machine_.loses_large_messages && std::ranges::any_of(message.payloads, is_large)) return;
   // As bytes on a wire: nothing is shared with the sender.
   const auto carry = [this](common::SharedBytes& carried) {
     std::string bytes(carried.view());
@@ -83,7 +85,7 @@ void Machine::Transport::Send(log::ReplicaMessage message) {
 
 absl::Status Machine::Start() {
   FULMAR_CHECK(!running());
-  threads_ = std::make_unique<Threads>(world_.scheduler, files);
+  threads_ = std::make_unique<Threads>(world_.scheduler, files, write_time);
   if (lists.has_value()) finder_ = std::make_unique<Finder>(world_, *this, threads_->link);
   absl::Status opened = Open();
   if (opened.ok() && finder_ != nullptr) finder_->Start();
@@ -147,7 +149,7 @@ absl::Status OffsetMachine::Open() {
                                                                      .clock = clock,
                                                                      .random = random_,
                                                                      .shard = threads_->shard,
-                                                                     .writer = threads_->writer,
+                                                                     .writer = threads_->slow_writer,
                                                                      .reader = threads_->reader,
                                                                      .transport = &transport_},
                                                                      *kv}));
@@ -263,7 +265,7 @@ absl::Status BrokerMachine::Open() {
                                                                 .clock = clock,
                                                                 .random = random_,
                                                                 .shard = threads_->shard,
-                                                                .writer = threads_->writer,
+                                                                .writer = threads_->slow_writer,
                                                                 .reader = threads_->reader,
                                                                 .transport = &transport_,
                                                                 .async = &threads_->async},

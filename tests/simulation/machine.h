@@ -21,6 +21,7 @@
 #include "services/common/sim/sim_network.h"
 #include "services/index/rows/group_index_testing.h"
 #include "services/index/store/mem_kv.h"
+#include "services/log/testing/slow_executor.h"
 #include "services/offset/offset_core.h"
 #include "services/registry/announcer.h"
 #include "services/registry/route_table.h"
@@ -148,15 +149,19 @@ class Machine {
   sim::SimFiles files;
   std::unique_ptr<SimIndex> kv;
   MachineClock clock;
+  log::WriteTime write_time;
+  bool loses_large_messages = false;  // of those that it sends to other replicas
   // Its program knows only the first format version. It is today's code, whose calls OffsetLink makes and answers as that program did.
   bool is_older = false;
 
  protected:
   struct Threads {
-    Threads(sim::SimScheduler& scheduler, common::Files& files)
-        : shard(scheduler, "shard"), writer(scheduler, "log-writer"), reader(scheduler, "cold-read"), disk(scheduler, "disk"), link(scheduler, "link"), async(files, disk) {}
+    Threads(sim::SimScheduler& scheduler, common::Files& files, const log::WriteTime& write_time)
+        : shard(scheduler, "shard"), writer(scheduler, "log-writer"), reader(scheduler, "cold-read"), disk(scheduler, "disk"), link(scheduler, "link"),
+          slow_writer(writer, write_time, 1), slow_disk(disk, write_time, 2), async(files, slow_disk) {}
     std::array<sim::SimExecutor*, 5> all() { return {&shard, &writer, &reader, &disk, &link}; }
     sim::SimExecutor shard, writer, reader, disk, link;
+    log::SlowExecutor slow_writer, slow_disk;
     sim::SimAsyncWrites async;
   };
   virtual absl::Status Open() = 0;

@@ -82,6 +82,24 @@ TEST(SimulationTest, AClusterServesAfterARestartOnFullDisks) {
   ExpectToSurvive([](Cluster& cluster, uint64_t) { cluster.RestartOnFullDisks(); });
 }
 
+// Goal: within 15 s, sends have 80 % of their rate again, and the next leader names the sick replica and no other.
+TEST(SimulationTest, ASickLeaderHandsOver) {
+  ExpectToSurvive([](Cluster& cluster, uint64_t seed) {
+    cluster.OutlastSickLeader(/*of_offsets=*/seed % 3 == 0, seed % 3 == 1 ? log::Ailment::kNetwork : log::Ailment::kSlowDisk);
+  });
+}
+
+TEST(SimulationTest, ASickLeaderThatStaysIsFound) {
+  Cluster cluster(sim::TestSeed());
+  for (BrokerMachine* broker : cluster.Brokers()) broker->clock.stands_still = absl::Hours(1);  // So no write seems to take time.
+  cluster.Start();
+  cluster.Run(absl::Seconds(5));
+
+  cluster.OutlastSickLeader(/*of_offsets=*/false, log::Ailment::kSlowDisk);
+
+  EXPECT_TRUE(absl::StrContains(absl::StrJoin(cluster.problems(), "\n"), "has not handed over"));
+}
+
 #ifdef NDEBUG  // planted bugs take more storms than sanitizers leave time for
 
 // What a mistake in the code would look like from outside, and how it must be found: each one breaks a promise, or ends a process by one of its

@@ -49,6 +49,11 @@ const char* StateText(const ShardReplicas& shard, const Replica& replica) {
   return IsFollowersView(shard) ? "unknown" : "silent";
 }
 
+std::string ProblemText(const ShardReplicas& shard, const Replica& replica) {
+  if (!shard.problem().empty()) return shard.problem();
+  return replica.ailment().empty() ? "-" : admin::AilmentText(replica);
+}
+
 absl::Status List(Session& session, const std::string& shard, bool json) {
   const absl::StatusOr<std::vector<ShardReplicas>> shards = ListOf(session, shard);
   if (!shards.ok()) return shards.status();
@@ -63,7 +68,9 @@ absl::Status List(Session& session, const std::string& shard, bool json) {
                             {"active", replica.active()},
                             {"matched", replica.matched()},
                             {"lag", IsLagKnown(one, replica) ? ordered_json(replica.lag()) : ordered_json()},
-                            {"diskFull", admin::IsFull(replica)}});
+                            {"diskFull", admin::IsFull(replica)},
+                            {"ailment", replica.ailment()}});
+        if (replica.has_write_micros()) replicas.back()["writeMicros"] = replica.write_micros();
         if (replica.has_free_disk_bytes()) replicas.back()["freeDiskBytes"] = replica.free_disk_bytes();
       }
       out.push_back({{"shard", one.shard()}, {"term", one.term()}, {"changing", one.changing()}, {"problem", one.problem()}, {"replicas", replicas}});
@@ -75,7 +82,7 @@ absl::Status List(Session& session, const std::string& shard, bool json) {
   for (const ShardReplicas& one : *shards) {
     for (const Replica& replica : one.replicas()) {
       rows.push_back({one.shard(), absl::StrCat(replica.id()), RoleText(replica), StateText(one, replica), IsLagKnown(one, replica) ? absl::StrCat(replica.lag()) : "?", DiskText(replica),
-                      absl::StrCat(one.term()), replica.endpoint().empty() ? "-" : replica.endpoint(), one.problem().empty() ? "-" : one.problem()});
+                      absl::StrCat(one.term()), replica.endpoint().empty() ? "-" : replica.endpoint(), ProblemText(one, replica)});
     }
   }
   std::cout << Table({"SHARD", "REPLICA", "ROLE", "STATE", "LAG", "DISK", "TERM", "ENDPOINT", "PROBLEM"}, rows);

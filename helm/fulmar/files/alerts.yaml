@@ -245,6 +245,26 @@ groups:
           summary: "{{ $labels.instance }} needs {{ $value | humanizeDuration }} for one in a hundred writes to its disk ({{ $labels.log }})"
           description: >-
             Sends wait for these writes. Check whether other programs use the same disk. Many network volumes are faster when they are larger.
+      - alert: FulmarReplicaSlowDisk
+        expr: max by (namespace, job, peer) (fulmar_replication_slow_disk) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of replica {{ $labels.peer }} of {{ $labels.job }} is much slower than those of the others"
+          description: >-
+            The replica gives way to a faster leader by itself, but sends would wait for its disk if another replica failed. `fulmarctl shard list`
+            shows its address and how long a write takes. See docs/repair.md#a-slow-disk.
+          impact: "One more failure would affect clients"
+      - alert: FulmarReplicaBadNetwork
+        expr: max by (namespace, job, peer) (fulmar_replication_bad_network) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Large messages get lost between replica {{ $labels.peer }} of {{ $labels.job }} and most other servers"
+          description: >-
+            The replica gives way to another leader by itself. `fulmarctl shard list` shows its address. Check that machine's MTU, firewall and load
+            (docs/repair.md#a-bad-network).
+          impact: "One more failure would affect clients"
       - alert: FulmarStalled
         expr: max_over_time(fulmar_loop_longest_step_seconds[10m]) > 1
         labels: {severity: warning}
@@ -419,11 +439,11 @@ groups:
             A message waits as long as the broker that takes it says, so some come too early. Give all brokers the same `broker.delay.levels`.
             See docs/from-rocketmq.md#delays.
       - alert: FulmarFewDescriptors
-        expr: process_open_fds / process_max_fds > 0.8 and on (instance) fulmar_grpc_connections
+        expr: fulmar_grpc_connections / fulmar_grpc_max_connections > 0.8 or (process_open_fds / process_max_fds > 0.8 and on (instance) fulmar_grpc_connections)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its file descriptors"
+          summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its connections or file descriptors"
           description: >-
-            Each connection needs one or two, and at the limit new connections have to wait. Raise the limit (`ulimit -n`, or the default of the
-            container runtime), or look for clients that open connections and never close them.
+            At the limit, the server refuses new clients, and goes on serving the others. Look for clients that open connections and never close them.
+            Or raise `server.max_connections` and the hard limit of descriptors. See docs/deploy.md#limits-of-the-process.

@@ -377,6 +377,7 @@ class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCa
   void ChangeMembers(std::vector<log::MemberChange> /*changes*/, DoneStatus done) override { std::move(done)(absl::UnimplementedError("this shard has one replica")); }
   // Stops delivering first: nothing that is out at a client is delivered again.
   void TransferLeader(uint64_t /*id*/, DoneStatus done) override { std::move(done)(absl::UnimplementedError("this shard has one replica")); }
+  void SetSymptom(log::Symptom /*symptom*/, bool /*is_present*/) override {}
 
   // Refuses new work, answers the parked, flushes progress, drains and syncs; `done` on the shard executor.
   virtual void Stop(absl::AnyInvocable<void() &&> done) = 0;

@@ -100,6 +100,8 @@ class Http2Client {
     std::function<void()> locate = nullptr;
     // Hears of each connection that the server has greeted it, or why it has ended before that.
     std::function<void(const absl::Status&)> on_connect = nullptr;
+    // The grace() of an earlier client to the same server.
+    absl::Duration grace = absl::ZeroDuration();
   };
 
   // `name` is for texts of errors: "broker-0:8081".
@@ -116,6 +118,9 @@ class Http2Client {
   void Connect();
   // Whether the newest connection still waits for the server's greeting. Options::on_connect hears how that ends.
   bool is_connecting() const;
+  // What is added to both time limits once TCP has connected, because the server or this machine may be starved of CPU time. It grows with each
+  // attempt that times out after that point, and shrinks while the server answers.
+  absl::Duration grace() const { return options_.grace; }
   // The answer to Options::locate. An error ends the waiting connection and its calls. Does nothing if none waits. Not in a reaction.
   void SetServer(const absl::StatusOr<std::vector<SocketAddress>>& addresses, std::shared_ptr<const TlsContext> tls);
   // Ends all calls, which hear of it at the end of the round.

@@ -28,6 +28,8 @@ constexpr size_t kMostUnsent = 256 * 1024;
 constexpr int32_t kClientWindow = 16 << 20;
 // Between two looks at all deadlines.
 constexpr absl::Duration kDeadlinePause = absl::Milliseconds(10);
+// A machine whose steps take 2 s needs about half of this for TLS and the greeting.
+constexpr absl::Duration kMostGrace = absl::Seconds(16);
 
 absl::Duration Now() { return SystemClock().Steady(); }
 
@@ -143,8 +145,24 @@ void Http2ClientConnection::Locate() {
 }
 
 void Http2ClientConnection::OnConnectTimeout() {
-  if (connecting_) return Connect(ETIMEDOUT);
+  if (Grace() > absl::ZeroDuration() && !std::exchange(got_grace_, true)) {
+    connect_timer_ = loop_.After(Grace(), [this] { OnConnectTimeout(); });
+    return;
+  }
+  if (!connecting_) return GiveUp(client_.options_.connect_timeout);
+  LengthenGrace(client_.options_.connect_timeout);
+  Connect(ETIMEDOUT);
+}
+
+absl::Duration Http2ClientConnection::Grace() const { return connecting_ && !shaking_hands_ ? absl::ZeroDuration() : client_.options_.grace; }
+
+void Http2ClientConnection::GiveUp(absl::Duration limit) {
+  LengthenGrace(limit);
   Close(absl::UnavailableError(absl::StrCat(client_.name_, " gives no sign of life")));
+}
+
+void Http2ClientConnection::LengthenGrace(absl::Duration limit) {
+  if (attempting_ && (!connecting_ || shaking_hands_)) client_.options_.grace = std::min(2 * client_.options_.grace + limit, kMostGrace);
 }
 
 void Http2ClientConnection::EndAttempt(const absl::Status& status) {
@@ -154,7 +172,7 @@ void Http2ClientConnection::EndAttempt(const absl::Status& status) {
 }
 
 void Http2ClientConnection::Connect(int problem) {
-  locating_ = shaking_hands_ = false;
+  locating_ = shaking_hands_ = got_grace_ = false;
   wants_write_ = true;
   loop_.Cancel(connect_timer_);
   if (client_.options_.connect_timeout != absl::InfiniteDuration()) connect_timer_ = loop_.After(client_.options_.connect_timeout, [this] { OnConnectTimeout(); });
@@ -202,14 +220,15 @@ void Http2ClientConnection::WantWrite(bool wants) {
 void Http2ClientConnection::LookForSilence() {
   if (std::exchange(heard_, false)) {
     pinged_ = false;
+    client_.options_.grace /= 2;
   } else if (std::exchange(pinged_, true)) {
     silence_timer_ = 0;
-    return Close(absl::UnavailableError(absl::StrCat(client_.name_, " gives no sign of life")));
+    return GiveUp(client_.options_.ping_after);
   } else {
     (void)nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr);
     FlushLater();
   }
-  silence_timer_ = loop_.After(client_.options_.ping_after, [this] { LookForSilence(); });
+  silence_timer_ = loop_.After(client_.options_.ping_after + (pinged_ ? Grace() : absl::ZeroDuration()), [this] { LookForSilence(); });
 }
 
 void Http2ClientConnection::Read() {

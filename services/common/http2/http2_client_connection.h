@@ -46,6 +46,11 @@ class Http2ClientConnection final : public Watcher {
 
   void Locate();
   void OnConnectTimeout();
+  // Zero until TCP has connected: the kernel does that without the server's process, so a machine that is gone gets no more time.
+  absl::Duration Grace() const;
+  // Ends the connection because `limit` has passed without a word of the server.
+  void GiveUp(absl::Duration limit);
+  void LengthenGrace(absl::Duration limit);
   // The server has greeted, or never will. Only the first call counts.
   void EndAttempt(const absl::Status& status);
   void ShakeHands();
@@ -86,6 +91,7 @@ class Http2ClientConnection final : public Watcher {
   bool attempting_ = true;      // until EndAttempt()
   bool connecting_ = true;      // until TLS is agreed on, too
   bool shaking_hands_ = false;
+  bool got_grace_ = false;      // for the present address
   bool flush_later_ = false;    // Flush() comes at the end of the round
   bool wants_write_ = true;     // the loop watches for room in the socket
   bool unread_ = false;         // the socket object still has bytes that the loop cannot see

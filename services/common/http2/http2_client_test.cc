@@ -12,10 +12,12 @@
 #include <vector>
 
 #include "absl/synchronization/notification.h"
+#include "absl/time/clock.h"
 #include "gtest/gtest.h"
 #include "services/common/http2/echo_testing.h"
 #include "services/common/http2/http2_server.h"
 #include "services/common/http2/raw_client_testing.h"
+#include "services/common/threads/run_and_wait.h"
 
 namespace fulmar::common {
 namespace {
@@ -328,6 +330,41 @@ TEST_F(Http2ClientTest, AServerThatGivesNoSignOfLifeIsLost) {
 
   EXPECT_EQ(call.Await(), absl::UnavailableError("the server gives no sign of life"));
   EXPECT_FALSE(call.refused);
+}
+
+TEST_F(Http2ClientTest, AttemptsThatKeepTimingOutGetMoreTime) {
+  constexpr absl::Duration kLimit = absl::Milliseconds(20);
+  for (const Http2Client::Options& options : {Http2Client::Options{.ping_after = kLimit}, Http2Client::Options{.connect_timeout = kLimit}}) {
+    RunAndWait(loop_, [&] { UseClient(options); });
+    absl::Duration took;
+    // The server's kernel accepts each connection, but its process never greets.
+    for (int attempt = 0; attempt < 5; ++attempt) {
+      TestCall call(loop_);
+      const absl::Time begin = absl::Now();
+      call.Begin(*client_, "/");
+      const Fd silent = Accept();
+      EXPECT_EQ(call.Await(), absl::UnavailableError("the server gives no sign of life"));
+      took = absl::Now() - begin;
+    }
+
+    EXPECT_GE(took, (1 + 2 + 4 + 8) * kLimit);
+  }
+}
+
+// Method: with a backlog of 0, the kernel drops the SYN of a second connection, as if the machine were gone.
+TEST_F(Http2ClientTest, AMachineThatIsGoneGetsNoMoreTime) {
+  ASSERT_EQ(listen(listener_.get(), 0), 0);
+  const Fd fills_backlog(socket(AF_INET, SOCK_STREAM, 0));
+  ASSERT_EQ(connect(fills_backlog.get(), reinterpret_cast<sockaddr*>(&address_.bytes), address_.size), 0);
+  UseClient({.connect_timeout = absl::Milliseconds(20), .grace = absl::Seconds(10)});
+  TestCall call(loop_);
+  const absl::Time begin = absl::Now();
+
+  call.Begin(*client_, "/");
+
+  EXPECT_TRUE(absl::IsUnavailable(call.Await()));
+  EXPECT_LT(absl::Now() - begin, absl::Seconds(10));
+  RunAndWait(loop_, [&] { EXPECT_EQ(client_->grace(), absl::Seconds(10)); });
 }
 
 TEST_F(Http2ClientTest, AServerThatAnswersPingsMayTakeItsTime) {

@@ -4,8 +4,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/notification.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
+#include "services/common/system/descriptors.h"
+#include "services/fulmar/config/budgets.h"
 #include "services/fulmar/config/client_memory.h"
 #include "services/fulmar/nodes/drains_file.h"
 #include "services/index/rows/older_formats.h"
@@ -21,21 +24,6 @@ namespace {
 constexpr size_t kSubscriptionBytes = 4096;
 constexpr absl::Duration kStoragePatience = absl::Seconds(5);  // consumers wait meanwhile
 
-absl::Status OpenEmpty(const index::RocksKvOptions& options, common::Executor& background, std::unique_ptr<index::RocksKv>& kv) {
-  kv.reset();  // its lock goes
-  FULMAR_RETURN_IF_ERROR(index::RocksKv::Remove(options.dir));
-  absl::StatusOr<std::unique_ptr<index::RocksKv>> opened = index::RocksKv::Open(options, background);
-  if (!opened.ok()) return Annotate(opened.status(), absl::StrCat("index in ", options.dir));
-  kv = *std::move(opened);
-  return absl::OkStatus();
-}
-
-// Nothing is lost with a damaged index: it is a view of the log.
-absl::Status OpenAnew(const index::RocksKvOptions& options, const absl::Status& damage, common::Executor& background, std::unique_ptr<index::RocksKv>& kv) {
-  FULMAR_LOG(kWarn, "index_damaged_and_rebuilt", {{"dir", options.dir}, {"damage", damage}});
-  return OpenEmpty(options, background, kv);
-}
-
 // Two replicas need each other, so they fail more often than one alone. Whoever has such a log already goes on with it.
 absl::Status CheckCount(const ReplicaSet& replicas, const std::string& log_dir, common::Files& files) {
   if (replicas.joins || replicas.all.size() != 2) return absl::OkStatus();
@@ -44,24 +32,16 @@ absl::Status CheckCount(const ReplicaSet& replicas, const std::string& log_dir, 
   return absl::InvalidArgumentError("two replicas are named, and both would have to run all the time: name 1, 3 or 5");
 }
 
-bool IsDamage(const absl::Status& status) { return absl::IsDataLoss(status) || absl::IsFailedPrecondition(status); }
-
-absl::Status OpenIndex(const index::RocksKvOptions& options, Machine& machine, common::Executor& background, std::unique_ptr<index::RocksKv>& kv) {
-  FULMAR_RETURN_IF_ERROR(machine.files.MakeDirs(options.dir));
-  absl::StatusOr<std::unique_ptr<index::RocksKv>> opened = index::RocksKv::Open(options, background);
-  absl::Status usable = opened.status();
-  if (opened.ok()) {
-    kv = *std::move(opened);
-    usable = index::CheckIndexFormat(*kv);
-  }
-  if (IsDamage(usable)) return OpenAnew(options, usable, background, kv);
-  return Annotate(usable, absl::StrCat("index in ", options.dir));
+absl::Status OpenIndex(NodeIndex& index, const std::string& index_dir, const std::string& log_dir, common::Files& files) {
+  FULMAR_RETURN_IF_ERROR(files.MakeDirs(index_dir));
+  FULMAR_ASSIGN_OR_RETURN(const bool has_log, files.Exists(log::SegmentsDir(log_dir)));
+  return index.Open(has_log);
 }
 
-// `open` opens a log as `options` say, with its state machine, whose index `forget` empties. When the log is damaged and there are others who have it
+// `open` opens a log as `options` say, with its state machine. When the log is damaged and there are others who have it
 // whole, this replica begins anew, and they fill it.
 absl::Status OpenOrBeginAnew(const ReplicaSet& replicas, log::LogOptions& options, common::Files& files, const std::function<absl::Status()>& open,
-                             const std::function<absl::Status()>& forget) {
+                             NodeIndex& index) {
   if (!replicas.FillEachOther()) return open();
   FULMAR_ASSIGN_OR_RETURN(const bool begun_anew, log::IsSetAside(files, options.dir));
   if (begun_anew) options.voters.clear();  // it founds no log: the one that it had exists
@@ -71,17 +51,10 @@ absl::Status OpenOrBeginAnew(const ReplicaSet& replicas, log::LogOptions& option
   FULMAR_LOG(kWarn, "log_damaged_and_set_aside",
              {{"dir", options.dir}, {"damage", opened}, {"effect", "this replica copies everything from the others; the damaged files stay in *.damaged until then"}});
   FULMAR_RETURN_IF_ERROR(log::SetAside(files, options.dir));
-  FULMAR_RETURN_IF_ERROR(forget());
+  FULMAR_RETURN_IF_ERROR(index.OpenEmpty());
   FULMAR_RETURN_IF_ERROR(files.MakeDirs(options.dir));
   options.voters.clear();
   return open();
-}
-
-// Makes the index durable so that the next start has little to apply again. A failure costs only that.
-void FlushIndex(index::RocksKv& kv, const char* which) {
-  if (absl::Status flushed = kv.Flush(); !flushed.ok()) {
-    FULMAR_LOG(kWarn, "index_not_flushed", {{"index", which}, {"why", flushed}});
-  }
 }
 
 template <class Stoppable>
@@ -95,27 +68,11 @@ void StopAndWait(Stoppable& stoppable) {
 
 absl::Status CheckNotInUse(const std::string& log_dir, const std::string& data, common::Files& files) {
   FULMAR_RETURN_IF_ERROR(files.MakeDirs(log_dir));
-  if (!absl::IsUnavailable(files.Lock(log::LockPath(log_dir)).status())) return absl::OkStatus();
+  const absl::Status locked = files.Lock(log::LockPath(log_dir)).status();
+  if (IsShortage(locked)) return locked;
+  if (!absl::IsUnavailable(locked)) return absl::OkStatus();
   return absl::UnavailableError(absl::StrCat("another fulmar process uses the data folder '", data,
                                              "': stop that one, or give this one a folder of its own (server.data, --data)"));
-}
-
-void LogCare::Scrub(absl::Duration interval, OnDamage on_damage) {
-  if (interval == absl::ZeroDuration()) return;
-  scrubber_ = std::make_unique<log::Scrubber>(log::ScrubberOptions{.dir = dir_, .interval = interval, .skips = has_moved_}, files_, background_,
-                                              [this, on_damage = std::move(on_damage)](const absl::Status& damage) {
-                                                FULMAR_LOG(kError, "log_damaged", {{"damage", damage}});
-                                                metrics_.OnDamage();
-                                                if (on_damage) on_damage(damage);
-                                              });
-  scrubber_->Start();
-}
-
-void LogCare::RemoveSetAside() {
-  background_.Post([this] {
-    if (const absl::Status removed = log::RemoveSetAside(files_, dir_); !removed.ok())
-      FULMAR_LOG(kWarn, "damaged_log_not_removed", {{"why", removed}});
-  });
 }
 
 broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
@@ -127,10 +84,12 @@ broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
   out.log.segment_bytes = in.log_segment_bytes;
   out.log.cache_bytes = in.log_cache_bytes;
   out.log.wrong_time = in.wrong_time;
+  out.log.scrub_interval = in.log_scrub_interval;
   out.log.max_pending_bytes = in.log_max_pending_bytes;
   out.log.async_flush_interval = in.log_async_flush_interval;
   out.log.watermarks = {.warn = static_cast<uint64_t>(in.disk_warn_bytes), .refuse = static_cast<uint64_t>(in.disk_refuse_bytes),
                         .protect = static_cast<uint64_t>(in.disk_protect_bytes)};
+  out.log.room_to_lead = static_cast<uint64_t>(in.log_segment_bytes + std::max(in.disk_refuse_bytes, in.disk_protect_bytes));
   out.auto_create_topics = options.definitions.auto_create_topics;
   out.auto_create_groups = options.definitions.auto_create_groups;
   out.auto_create_queues = options.definitions.auto_create_queues;
@@ -178,6 +137,8 @@ index::RocksKvOptions BrokerIndexOptions(const ProcessOptions& options) {
   out.dir = DataDirs(options.server.data).broker_index;
   out.memtable_bytes = static_cast<uint64_t>(options.broker.index_memtable_bytes);
   out.block_cache_bytes = static_cast<uint64_t>(options.broker.index_block_cache_bytes);
+  out.scrub_interval = options.broker.log_scrub_interval;
+  out.max_open_files = OpenTablesOfIndex(common::DescriptorLimit());
   return out;
 }
 
@@ -186,6 +147,8 @@ index::RocksKvOptions OffsetIndexOptions(const ProcessOptions& options) {
   out.dir = DataDirs(options.server.data).offset_index;
   out.memtable_bytes = static_cast<uint64_t>(options.offset.index_memtable_bytes);
   out.block_cache_bytes = static_cast<uint64_t>(options.offset.index_block_cache_bytes);
+  out.scrub_interval = options.offset.log_scrub_interval;
+  out.max_open_files = OpenTablesOfIndex(common::DescriptorLimit());
   return out;
 }
 
@@ -194,6 +157,8 @@ offset::OffsetCoreOptions OffsetCoreOptionsOf(const ProcessOptions& options) {
   out.log.dir = DataDirs(options.server.data).offset_log;
   out.log.shard_name = "offset";
   out.log.segment_bytes = options.offset.log_segment_bytes;
+  out.log.room_to_lead = static_cast<uint64_t>(options.offset.log_segment_bytes);
+  out.log.scrub_interval = options.offset.log_scrub_interval;
   out.log.cache_bytes = 4 << 20;  // nobody reads it back but a restart
   if (options.offset.first_format_version != 0) out.first_format_version = static_cast<uint32_t>(options.offset.first_format_version);
   out.max_auto_topics = static_cast<size_t>(options.definitions.auto_create_max_topics);
@@ -204,30 +169,34 @@ offset::OffsetCoreOptions OffsetCoreOptionsOf(const ProcessOptions& options) {
 
 absl::StatusOr<std::unique_ptr<OffsetNode>> OffsetNode::Open(const ProcessOptions& options, Machine& machine, const ReplicaSet& replicas) {
   offset::OffsetCoreOptions core_options = OffsetCoreOptionsOf(options);
-  std::unique_ptr<OffsetNode> node(new OffsetNode(machine, core_options.log.dir));
+  std::unique_ptr<OffsetNode> node(new OffsetNode(machine, options, core_options.log.dir));
   LogThreads& threads = node->threads_;
-  const index::RocksKvOptions index_options = OffsetIndexOptions(options);
+  NodeIndex& index = node->index_;
   FULMAR_RETURN_IF_ERROR(Annotate(CheckCount(replicas, core_options.log.dir, machine.files), "offset.replicas"));
   FULMAR_RETURN_IF_ERROR(CheckNotInUse(core_options.log.dir, options.server.data, machine.files));
-  FULMAR_RETURN_IF_ERROR(OpenIndex(index_options, machine, threads.background, node->kv_));
+  FULMAR_RETURN_IF_ERROR(OpenIndex(index, OffsetIndexOptions(options).dir, core_options.log.dir, machine.files));
   replicas.AddTo(core_options.log);
   FULMAR_RETURN_IF_ERROR(machine.files.MakeDirs(core_options.log.dir));
+  const log::LogEnv env{machine.files, machine.clock, machine.random, threads.shard, threads.writer, threads.reader, &node->log_metrics_, replicas.transport};
   const auto open = [&]() -> absl::Status {
-    absl::StatusOr<std::unique_ptr<offset::OffsetCore>> core = offset::OffsetCore::Open(
-        core_options, {{machine.files, machine.clock, machine.random, threads.shard, threads.writer, threads.reader, &node->log_metrics_, replicas.transport}, *node->kv_});
+    absl::StatusOr<std::unique_ptr<offset::OffsetCore>> core = offset::OffsetCore::Open(core_options, {env, index.kv()});
+    if (!core.ok() && !index.kv().damage().ok()) {
+      FULMAR_RETURN_IF_ERROR(index.Rebuild(index.kv().damage()));
+      core = offset::OffsetCore::Open(core_options, {env, index.kv()});
+    }
     if (!core.ok()) return Annotate(core.status(), "offset service");
     node->core_ = *std::move(core);
     log::StartBeginNote(machine.files, core_options.log.dir);
     return absl::OkStatus();
   };
-  FULMAR_RETURN_IF_ERROR(OpenOrBeginAnew(replicas, core_options.log, machine.files, open, [&] { return OpenEmpty(index_options, threads.background, node->kv_); }));
+  FULMAR_RETURN_IF_ERROR(OpenOrBeginAnew(replicas, core_options.log, machine.files, open, index));
   return node;
 }
 
 void OffsetNode::Stop() {
   if (std::exchange(stopped_, true)) return;
   if (core_ != nullptr) StopAndWait(*core_);
-  if (kv_ != nullptr) FlushIndex(*kv_, "offset");
+  index_.Flush();
 }
 
 OffsetNode::~OffsetNode() {
@@ -239,9 +208,10 @@ BrokerNode::BrokerNode(Machine& machine, const ProcessOptions& options, const st
     : files_(machine.files, kStoragePatience, static_cast<size_t>(options.broker.tier_cache_bytes >> 20)),
       threads_("broker", 2),
       log_metrics_(machine.metrics, "broker"),
-      log_care_(log_dir, files_.files, threads_.background, log_metrics_, [this](const std::string& path) { return files_.files.HasMoved(path).value_or(false); }),
+      care_(log_dir, files_.files, threads_.background, machine.damage),
       shard_metrics_(machine.metrics, static_cast<size_t>(options.metrics.max_series)),
-      losses_(machine.clock, shard_metrics_) {}
+      losses_(machine.clock, shard_metrics_),
+      index_(BrokerIndexOptions(options), threads_.background, care_) {}
 
 absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOptions& options, Machine& machine,
                                                              index::ProgressStore& progress, index::DefinitionStore& definitions,
@@ -256,14 +226,16 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
     node->tier_ = std::make_unique<ShardTier>(options, shard_options.log.dir, node->files_, machine.metrics);
   }
   LogThreads& threads = node->threads_;
-  const index::RocksKvOptions index_options = BrokerIndexOptions(options);
+  NodeIndex& index = node->index_;
+  const std::string index_dir = BrokerIndexOptions(options).dir;
+  shard_options.log.has_moved = [&files = node->files_.files](const std::string& path) { return files.HasMoved(path).value_or(false); };
   FULMAR_RETURN_IF_ERROR(Annotate(CheckCount(replicas, shard_options.log.dir, machine.files), "broker.replicas"));
   FULMAR_RETURN_IF_ERROR(CheckNotInUse(shard_options.log.dir, options.server.data, machine.files));
-  FULMAR_RETURN_IF_ERROR(OpenIndex(index_options, machine, threads.background, node->kv_));
+  FULMAR_RETURN_IF_ERROR(OpenIndex(index, index_dir, shard_options.log.dir, machine.files));
   if (shard_options.index_format != 0) {
-    absl::Status converted = index::ConvertToOlderFormat(*node->kv_, shard_options.index_format);
-    if (IsDamage(converted)) converted = OpenAnew(index_options, converted, threads.background, node->kv_);
-    FULMAR_RETURN_IF_ERROR(Annotate(converted, absl::StrCat("broker.index.format: convert the index in ", index_options.dir)));
+    absl::Status converted = index::ConvertToOlderFormat(index.kv(), shard_options.index_format);
+    if (IsIndexDamage(converted)) converted = index.Rebuild(converted);
+    FULMAR_RETURN_IF_ERROR(Annotate(converted, absl::StrCat("broker.index.format: convert the index in ", index_dir)));
   }
   replicas.AddTo(shard_options.log);
   FULMAR_RETURN_IF_ERROR(machine.files.MakeDirs(shard_options.log.dir));
@@ -271,33 +243,33 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
     absl::StatusOr<std::unique_ptr<broker::Shard>> shard = broker::Shard::Open(
         shard_options, {{node->files_.files, machine.clock, machine.random, threads.shard, threads.writer, threads.reader, &node->log_metrics_, replicas.transport, async,
                          node->tier_ == nullptr ? nullptr : &node->tier_->reader()},
-                        *node->kv_, progress, definitions, &node->losses_});
+                        index.kv(), progress, definitions, &node->losses_});
     if (!shard.ok()) return Annotate(shard.status(), absl::StrCat("shard '", shard_options.name, "'"));
     node->shard_ = *std::move(shard);
-    FULMAR_LOG(kInfo, "index_opened", {{"shard", shard_options.name}, {"format", index::ReadIndexFormat(*node->kv_)}});
+    FULMAR_LOG(kInfo, "index_opened", {{"shard", shard_options.name}, {"format", index::ReadIndexFormat(index.kv())}});
     log::StartBeginNote(machine.files, shard_options.log.dir);
     return absl::OkStatus();
   };
-  FULMAR_RETURN_IF_ERROR(OpenOrBeginAnew(replicas, shard_options.log, machine.files, open, [&] { return OpenEmpty(index_options, threads.background, node->kv_); }));
-  if (const absl::Status damage = node->shard_->IndexDamage(); IsDamage(damage)) {
+  FULMAR_RETURN_IF_ERROR(OpenOrBeginAnew(replicas, shard_options.log, machine.files, open, index));
+  if (const absl::Status damage = node->shard_->IndexDamage(); IsIndexDamage(damage)) {
     StopAndWait(*node->shard_);
     node->shard_.reset();
-    FULMAR_RETURN_IF_ERROR(OpenAnew(index_options, damage, threads.background, node->kv_));
-    FULMAR_RETURN_IF_ERROR(open());
+    FULMAR_RETURN_IF_ERROR(index.Rebuild(damage));
+    FULMAR_RETURN_IF_ERROR(OpenOrBeginAnew(replicas, shard_options.log, machine.files, open, index));
   }
   return node;
 }
 
 void BrokerNode::Start() {
   shard_->Start();
-  if (tier_ != nullptr) tier_->Start(*shard_, *kv_);
+  if (tier_ != nullptr) tier_->Start(*shard_, index_.kv());
 }
 
 void BrokerNode::Stop() {
   if (std::exchange(stopped_, true)) return;
   if (tier_ != nullptr) tier_->Stop();
   if (shard_ != nullptr) StopAndWait(*shard_);
-  if (kv_ != nullptr) FlushIndex(*kv_, "broker");
+  index_.Flush();
 }
 
 void BrokerNode::ShareShard(const common::EventLoops& loops) {

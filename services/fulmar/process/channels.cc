@@ -18,19 +18,21 @@ std::shared_ptr<grpc::ChannelCredentials> CredentialsOf(const common::IdentityFi
 }
 
 std::shared_ptr<grpc::Channel> MakeChannel(const std::string& endpoint, const char* addressee,
-                                           const std::shared_ptr<grpc::ChannelCredentials>& credentials) {
+                                           const std::shared_ptr<grpc::ChannelCredentials>& credentials,
+                                           Connection connection) {
   grpc::ChannelArguments arguments;
+  if (connection == Connection::kOwn) arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetUserAgentPrefix(addressee);
   arguments.SetMaxReceiveMessageSize(-1);
   arguments.SetMaxSendMessageSize(-1);
   // A peer that restarts is found again within a second, whatever the back-off would have grown to.
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 1000);
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
-  // And under its new address: a pod gets another one each time. The library would look the name up every 30 s only,
-  // and try an address that is gone for 20 s.
+  // And under its new address: a pod gets another one each time. The library would look the name up every 30 s only.
   arguments.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, 500);
-  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, 20000);
+  // This is also the socket's TCP_USER_TIMEOUT, which ends an attempt at an address that is gone. A server that is
+  // there, but starved of CPU time, has the library's 20 s to greet.
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 5000);
   return common::DirectChannel(endpoint, credentials, arguments);
 }

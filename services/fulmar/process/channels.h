@@ -3,6 +3,7 @@
 
 #include <grpcpp/grpcpp.h>
 
+#include <cstdint>
 #include <memory>
 #include <string>
 
@@ -14,9 +15,13 @@ namespace fulmar {
 // Borrows the files, which outlive all channels.
 std::shared_ptr<grpc::ChannelCredentials> CredentialsOf(const common::IdentityFiles* identity);
 
+// Channels to the same endpoint and addressee share one connection, unless they ask for their own.
+enum class Connection : uint8_t { kShared, kOwn };
+
 // `addressee` is one of common/grpc/addressee.h.
 std::shared_ptr<grpc::Channel> MakeChannel(const std::string& endpoint, const char* addressee,
-                                           const std::shared_ptr<grpc::ChannelCredentials>& credentials);
+                                           const std::shared_ptr<grpc::ChannelCredentials>& credentials,
+                                           Connection connection = Connection::kShared);
 
 }  // namespace fulmar
 

@@ -62,8 +62,9 @@ constexpr Row kRows[] = {
      "EnsureGroup UpdateGroup DeleteGroup "
      "GetGroup ListGroups WatchDefinitions PutSubscription ListSubscriptions RaiseFormat"},
     {"fulmar.offset.v1.OffsetService", Need::kService, "ExchangeDrains AcceptLoss ListDeleted Undelete Purge"},
-    {"fulmar.members.v1.MemberService", Need::kService, "Exchange"},
+    {"fulmar.members.v1.MemberService", Need::kService, "Exchange Echo"},
     {"fulmar.members.v1.MemberAdminService", Need::kAdmin, "ForgetRegistry"},
+    {"fulmar.members.v1.FenceService", Need::kService, "Fence"},
     {"fulmar.replication.v1.Replication", Need::kService, "Carry"},
     {"grpc.health.v1.Health", Need::kNothing, "Check Watch"},
     {"grpc.reflection.v1.ServerReflection", Need::kNothing, "ServerReflectionInfo"},

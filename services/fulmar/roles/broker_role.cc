@@ -27,12 +27,12 @@
 #include "services/fulmar/roles/replica_calls.h"
 #include "services/fulmar/roles/restored_replica.h"
 #include "services/fulmar/roles/shard_watch.h"
+#include "services/fulmar/roles/symptom_watch.h"
 #include "services/gateway/classic_leader_client.h"
 #include "services/gateway/classic_lines_handler.h"
 #include "services/offset/ledger_client.h"
 #include "services/offset/offset_client.h"
 #include "services/registry/announcer.h"
-#include "services/replication/crowded_leader.h"
 
 namespace fulmar {
 namespace {
@@ -128,10 +128,7 @@ absl::Status WithBroker(Process& process, MemberServices& cards, RunService run)
   process.server().AddService(ledger);
   LostRedrives lost_redrives(process, stores);
   auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
-  auto crowded = std::make_shared<CrowdedLeader>(
-      options.broker.shard, broker->shard(), process.control(),
-      options.broker.log_segment_bytes + std::max(options.broker.disk_refuse_bytes, options.broker.disk_protect_bytes),
-      [&process] { return process.clock_error() != absl::ZeroDuration(); });
+  auto symptoms = std::make_shared<SymptomWatch>(process, members, broker->shard());
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members, broker->shard());
   const auto start = [&] {
     lost_redrives.Start(members.registries());
@@ -140,14 +137,14 @@ absl::Status WithBroker(Process& process, MemberServices& cards, RunService run)
     announcer.Start();
     members.Start(&broker->shard(), [&](const auto& addresses) { registries.Follow(addresses, announcer); });
     insight.Start();
+    CareForLog(process, broker->care(), joiner);
     watch->Start();
-    crowded->Start();
-    CareForLog(process, *broker, DataDirs(options.server.data).broker_log, options.broker.log_scrub_interval, joiner);
+    symptoms->Start();
   };
   const auto stop = [&] {
     if (joiner != nullptr) joiner->Stop();
     members.Stop();
-    crowded->Stop();
+    symptoms->Stop();
     watch->Stop();
     StopAnnouncer(announcer);
     streams.Stop();

@@ -58,6 +58,13 @@ MemberServices::MemberServices(common::GrpcServer& server) {
 MemberServices::ExchangeService::ExchangeService(const All& all)
     : RpcService("fulmar.members.v1.MemberService"), all_(all) {
   AddUnary("Exchange", &ExchangeService::Exchange);
+  AddUnary("Echo", &ExchangeService::Echo);
+}
+
+void MemberServices::ExchangeService::Echo(common::UnaryCall* call, const members::v1::Padding* request,
+                                           members::v1::Padding* response) {
+  *response = *request;
+  call->Finish(grpc::Status::OK);
 }
 
 void MemberServices::ExchangeService::Exchange(common::UnaryCall* call, const members::v1::Card* caller,

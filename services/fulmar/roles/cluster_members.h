@@ -38,6 +38,7 @@ class MemberServices {
 
    private:
     void Exchange(common::UnaryCall* call, const members::v1::Card* caller, members::v1::Card* own);
+    void Echo(common::UnaryCall* call, const members::v1::Padding* request, members::v1::Padding* response);
     const All& all_;
   };
   class ForgetService final : public common::RpcService {

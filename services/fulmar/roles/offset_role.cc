@@ -15,9 +15,9 @@
 #include "services/fulmar/roles/offset_watch.h"
 #include "services/fulmar/roles/replica_calls.h"
 #include "services/fulmar/roles/restored_replica.h"
+#include "services/fulmar/roles/symptom_watch.h"
 #include "services/offset/ledger_handler.h"
 #include "services/offset/offset_handler.h"
-#include "services/replication/crowded_leader.h"
 
 namespace fulmar {
 namespace {
@@ -64,23 +64,20 @@ absl::Status WithOffsetService(Process& process, MemberServices& cards, RunServi
   auto watch = std::make_shared<OffsetWatch>(
       process.control(), *offset, process.machine().metrics,
       [&process](const absl::Status& health) { process.SetHealth(Role::kOffset, health); });
-  auto crowded = std::make_shared<CrowdedLeader>(kOffsetLog, offset->core(), process.control(),
-                                                 process.options().offset.log_segment_bytes,
-                                                 [&process] { return process.clock_error() != absl::ZeroDuration(); });
+  auto symptoms = std::make_shared<SymptomWatch>(process, members, offset->core());
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members, offset->core());
   const auto start = [&] {
     offset->Start();
     members.NameClusterBy([&offset](uint64_t cluster) { offset->core().NameCluster(cluster); });
     members.Start(&offset->core());
-    const std::string log_dir = DataDirs(process.options().server.data).offset_log;
+    CareForLog(process, offset->care(), joiner);
     watch->Start();
-    crowded->Start();
-    CareForLog(process, *offset, log_dir, process.options().offset.log_scrub_interval, joiner);
+    symptoms->Start();
   };
   const auto stop = [&] {
     if (joiner != nullptr) joiner->Stop();
     members.Stop();
-    crowded->Stop();
+    symptoms->Stop();
     watch->Stop();
     service.Stop();
     offset->Stop();

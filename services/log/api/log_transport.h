@@ -9,6 +9,7 @@
 #include "services/common/base/bytes.h"
 #include "services/common/base/history.h"
 #include "services/common/base/ids.h"
+#include "services/log/api/ailment.h"
 
 namespace fulmar::log {
 
@@ -26,6 +27,10 @@ struct StoreChunk {
   uint64_t number = 0;    // of the chunk in the copy, from 1
   uint64_t asked_by = 0;  // the replica that asks; 0: this is an answer
   bool far_segments = false;  // it asks for the references to those (far_segments.h), not for the store
+  // Not 0: it asks for the frames from this entry on, which are damaged at the asker, or has them as its rows (replicas/repairer.h).
+  // Its number is 0 then, so that earlier versions ignore it.
+  LogIndex frames_from;
+  LogPosition frames_at;  // of that entry
   // Of answers:
   LogIndex applied;       // what the store knows; the same in all chunks of a copy
   bool last = false;
@@ -73,6 +78,8 @@ struct ReplicaMessage {
   // Of an offer to begin anew, from a leader that gives references to its far segments: what it had applied. Else 0.
   LogIndex offered_with_far;
   Standing standing;
+  // Messages without payloads carry those of the sender.
+  Vitals vitals = {};
 };
 
 // How the replicas of a shard reach each other. Called on the shard executor, must not block; messages may be lost,

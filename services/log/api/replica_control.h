@@ -21,6 +21,8 @@ class ReplicaControl {
   // Makes everything durable that the next leader needs, and lets the voter `id` lead. OK when this replica does not lead any more.
   // Errors: Unavailable (it does not lead now), NotFound (no such voter), DeadlineExceeded (it leads on).
   virtual void TransferLeader(uint64_t id, absl::AnyInvocable<void(absl::Status) &&> done) = 0;
+  // As ReplicatedLog::SetSymptom.
+  virtual void SetSymptom(Symptom symptom, bool is_present) = 0;
 };
 
 }  // namespace fulmar::log

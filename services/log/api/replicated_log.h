@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -98,6 +99,8 @@ class StateMachine {
   virtual void OnSpace(bool exhausted) = 0;
   // This replica leads and, after a time in which that was not sure, nobody else can again: what waited for HoldsLease() may go on.
   virtual void OnLease() {}
+  // This leader has an ailment. True: the state machine saves what the voter `to` needs, and then calls TransferLeader(). False: the log does so at once.
+  virtual bool PrepareHandover(uint64_t /*to*/) { return false; }
   // The leader's log begins at `begin`, and all that it said again for what lies before is applied here: once the store is durable up to
   // there, RemoveSegmentsBelow() may follow. Repeated until it did. Followers only.
   virtual void OnLeaderBegin(LogPosition /*begin*/) {}
@@ -138,11 +141,15 @@ struct LogOptions {
   int64_t max_pending_bytes = 64 << 20;  // user records waiting for append; above: ResourceExhausted
   int32_t spare_segments = 1;            // zero-filled ahead; also the reserve of internal records when the disk is full
   Watermarks watermarks;
+  uint64_t room_to_lead = 0;             // a leader with fewer free bytes hands over to replicas that have room; 0: it never does
   bool keeps_room_to_clean = false;      // user records stop while the state machine can still copy a whole segment forward
   // Times never go back, unless the last entry has this one, in seconds since 1970. Then a new leader goes on with its clock.
   int64_t wrong_time = 0;
   absl::Duration async_flush_interval = absl::Milliseconds(20);
   absl::Duration space_retry_interval = absl::Milliseconds(500);
+  // From the end of one check of the whole log to the next; 0: none is made. The first begins after a minute, or after this if it is shorter.
+  absl::Duration scrub_interval = absl::ZeroDuration();
+  std::function<bool(const std::string& path)> has_moved = nullptr;  // whether a segment is in object storage, and so left out of checks; it may block
   absl::Duration tick_interval = absl::Milliseconds(100);  // Raft tick
   // With other replicas:
   uint32_t election_ticks = 10;          // a follower campaigns after [n, 2n) ticks without a leader; a lease is two ticks shorter than n
@@ -158,6 +165,8 @@ struct ReplicaState {
   bool active = false;  // was heard of lately
   LogIndex matched;     // durable there
   DiskReport disk;      // as it said last
+  Vitals vitals = {};   // likewise
+  Ailment ailment = Ailment::kNone;
 };
 struct ReplicaGroup {
   uint64_t own = 0;
@@ -171,6 +180,7 @@ struct ReplicaGroup {
   bool changing = false;               // a change of members is under way
   // A member that is not known to take this one's NewestStoreFormat(); 0: all do. Nullopt: no leader has said it.
   std::optional<uint64_t> older_replica;
+  uint64_t successor = 0;  // on the leader: the fittest of the other voters that take part; 0: none does
 };
 
 struct MemberChange {
@@ -192,9 +202,13 @@ struct LogStats {
   LogPosition local_begin;               // the segments below have moved to object storage
   uint64_t free_for_users = INT64_MAX;   // what user records can still take, as of the last second
   bool space_exhausted = false;
+  absl::Status shortage;  // not OK: a write waits for file descriptors or memory, and user records are refused
   bool space_low = false;  // below Watermarks::warn
   absl::Status space;  // why user records are refused, when disks are full: this replica's, or those of too many others
   absl::Status fault;  // OK unless poisoned
+  absl::Status damage;         // the first place in its files that is damaged and not repaired, with file and byte
+  bool beyond_repair = false;  // other replicas' bytes do not help there, so only a new log does
+  uint64_t repairs = 0;        // places that were repaired since the start
 };
 
 // Observes what the log does, for metrics; called on the writer executor, must be cheap.
@@ -237,7 +251,7 @@ struct LogEnv {
 // Borrows: everything in Env, the state machine; all outlive it.
 // Threads: unless said otherwise, calls are made on the shard executor and never wait for the disk.
 //          Blocking file work runs on `writer` (one serial executor), cold reads on `reader`.
-// Crash:   Open() cuts a torn tail, and refuses to start on damage before it, naming file and byte.
+// Crash:   Open() cuts a torn tail, and refuses to start on damage before it, naming file and byte, unless other replicas can repair that.
 // Stop:    destroy only after Stop()'s callback ran, or (crash in a simulation) after the executors are dead.
 class ReplicatedLog {
  public:
@@ -271,6 +285,7 @@ class ReplicatedLog {
   // The same without computing the checksum again, for callers that know the length of the body and check what it says.
   virtual std::optional<common::SharedBytes> TryRead(LogPosition position, uint32_t length) = 0;
   // From memory or file, checksum verified; `done` runs on the shard executor.
+  // A read that meets damage waits a few seconds for its repair (replicas/repairer.h).
   // Errors: NotFound (removed by retention), DataLoss (checksum, with file and byte).
   using ReadDone = absl::AnyInvocable<void(absl::StatusOr<common::SharedBytes>) &&>;
   virtual void Read(LogPosition position, uint32_t length, ReadDone done) = 0;
@@ -299,6 +314,8 @@ class ReplicatedLog {
   // Asks the voter `id` to lead as soon as it has everything. What comes of it is seen by OnFollower(); without it, this replica goes on.
   // Errors: Unavailable (not the leader), NotFound (no such voter).
   virtual absl::Status TransferLeader(uint64_t id) = 0;
+  // The other replicas hear of the symptom. A leader that does clearly worse than they do hands over (replicas/fitness.h).
+  virtual void SetSymptom(Symptom symptom, bool is_present) = 0;
 
   // Refuses new appends, finishes what was accepted, hands leadership over, syncs; `done` on the shard executor. Twice is fine.
   virtual void Stop(absl::AnyInvocable<void() &&> done) = 0;

@@ -58,7 +58,7 @@ void LogGroup::CutOff(uint64_t id) {
 }
 
 void LogGroup::Deliver(uint64_t from, ReplicaMessage message) {
-  if (drop_store_chunks && message.store_chunk.copy != 0) return;
+  if ((drop_store_chunks && message.store_chunk.copy != 0) || is_lost(from, message)) return;
   // As bytes on a wire: nothing is shared with the sender.
   for (ReplicaPayload& payload : message.payloads) payload.bytes = common::SharedBytes(std::string(payload.bytes.view()));
   message.store_chunk.rows = common::SharedBytes(std::string(message.store_chunk.rows.view()));

@@ -60,6 +60,8 @@ class LogGroup {
   bool copy_stores = true;  // by replicas that begin to live from now on
   uint32_t format_version = kFirstFormatVersion;  // likewise
   bool drop_store_chunks = false;
+  // Sees each message as it leaves, and may change it.
+  std::function<bool(uint64_t from, ReplicaMessage& message)> is_lost = [](uint64_t, ReplicaMessage&) { return false; };
   // What a replica sees of its disk.
   std::function<common::Files&(uint64_t id, sim::SimFiles& disk)> files_of = [](uint64_t, sim::SimFiles& disk) -> common::Files& { return disk; };
   std::function<FarSegments*(uint64_t id)> far_segments_of = [](uint64_t) { return nullptr; };

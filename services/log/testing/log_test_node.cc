@@ -118,7 +118,7 @@ LogNode::LogNode(common::Files& files, sim::SimScheduler& scheduler, common::Ran
       writer_(std::make_unique<sim::SimExecutor>(scheduler, "writer")),
       reader_(std::make_unique<sim::SimExecutor>(scheduler, "reader")),
       disk_(std::make_unique<sim::SimExecutor>(scheduler, "disk")),
-      async_(files, *disk_) {}
+      async_(files, slow_disk_) {}
 
 LogNode::~LogNode() { Crash(); }
 
@@ -127,7 +127,7 @@ absl::Status LogNode::Open(AppliedPoint applied) {
   far_.segments = far_segments;
   absl::StatusOr<std::unique_ptr<ReplicatedLog>> log = ReplicatedLog::Open(
       options_,
-      {files_, *clock, random_, *shard_, *writer_, *reader_, nullptr, transport_, small_writes_async ? &async_ : nullptr, &far_}, machine, applied);
+      {files_, *clock, random_, *shard_, slow_writer_, *reader_, nullptr, transport_, small_writes_async ? &async_ : nullptr, &far_}, machine, applied);
   if (!log.ok()) return log.status();
   log_ = *std::move(log);
   return absl::OkStatus();

@@ -17,6 +17,7 @@
 #include "services/common/sim/sim_executor.h"
 #include "services/common/sim/sim_files.h"
 #include "services/log/api/replicated_log.h"
+#include "services/log/testing/slow_executor.h"
 
 namespace fulmar::log {
 
@@ -36,6 +37,7 @@ class RecordingMachine : public StateMachine {
   void OnFollower(Term) override { ++followed; }
   void OnFault(const absl::Status& why) override { faults.push_back(why); }
   void OnSpace(bool exhausted) override { space.push_back(exhausted); }
+  bool PrepareHandover(uint64_t) override { return prepares_for_ever; }
   void Forget(absl::AnyInvocable<void() &&> done) override;
   std::unique_ptr<StoreReader> ReadStore() override;
   std::unique_ptr<StoreWriter> WriteStore() override;
@@ -57,6 +59,7 @@ class RecordingMachine : public StateMachine {
   bool copies_stores = true;  // both ends of it
   int stores_taken = 0;
   bool takes_entries = true;
+  bool prepares_for_ever = false;  // for a handover
   uint32_t format_version = kFirstFormatVersion;
   absl::Status takes_user_records;
 
@@ -119,6 +122,7 @@ class LogNode {
   const LogOptions& options() const { return options_; }
 
   RecordingMachine machine;  // of this life
+  WriteTime write_time;
   // From the next Open() on:
   bool small_writes_async = true;
   FarSegments* far_segments = nullptr;
@@ -131,6 +135,7 @@ class LogNode {
   const LogOptions options_;
   LogTransport* const transport_;
   std::unique_ptr<sim::SimExecutor> shard_, writer_, reader_, disk_;
+  SlowExecutor slow_writer_{*writer_, write_time, 1}, slow_disk_{*disk_, write_time, 2};
   sim::SimAsyncWrites async_;
   FarReader far_{*reader_};
   std::unique_ptr<ReplicatedLog> log_;

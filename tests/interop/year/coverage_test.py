@@ -43,6 +43,8 @@ EMERGENCIES = {
     "Replace a node": "def replace_machine",
     "A full disk": "def fill_disks",
     "A failing disk": "def fail_writes",
+    "A slow disk": "def slow_down_disk",
+    "A bad network": "def lose_large_packets",
     "A wrong clock": "def set_clock_ahead",
     "Rebuild an index": "def rebuild_index",
     "Mistakes": None,  # a server with a wrong configuration never joins

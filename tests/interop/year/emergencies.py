@@ -13,10 +13,11 @@ import server
 from context import SECONDS, check, wait_until
 from launcher import free_port
 
-from . import holidays, newcomers, steps
+from . import holidays, newcomers, sickness, steps
 from .clock import DAY, library, write_shift
 from .judge import LONGEST_SECONDS, Judge, Sent, misdirected
 from .remedies import number_in
+from .shortages import run_short_of_descriptors
 from .team import Team
 
 SMALL_DISK_BYTES = 128 << 20
@@ -343,5 +344,7 @@ def draw(mode, long, has_own_world, random):
     slow = {"standalone": [restore], "peers": [replace_machine, restore, lose_majority]}.get(mode, [drain_shard])
     slow += [attach_wrong_volume] * (mode in ("gateway", "split"))
     slow += [fail_writes] + [set_clock_ahead] * (mode in ("peers", "replicas"))
+    slow += [run_short_of_descriptors]
+    slow += sickness.draw(mode, has_own_world)
     drawn = random.sample(quick + slow, len(quick + slow))
     return drawn + [forget_group, fill_disks] * (has_own_world and mode in ("standalone", "peers"))

@@ -246,6 +246,10 @@ export const findings: Record<string, [string, string]> = {
     "错误的时钟在 {log} 的日志中留下了时间 {time}，每条新消息都以它作为存储时间，因此消息不会过期。",
     "请检查其服务器的时钟。如果现在已经正确，请使用 --broker.wrong_time={seconds} 逐个重启。",
   ],
+  leader_short: [
+    "{log}（{endpoint}）拒绝写入：{detail}",
+    "请提高该进程或机器的资源上限，或停止占用资源的程序；写入会自动恢复。原因不在磁盘。",
+  ],
   leader_full: ["{log} 拒绝写入：{endpoint} 的磁盘已满。", makeRoom],
   majority_full: [
     "{log} 无法存储新数据：{voters} 个副本中只有 {able} 个在运行且有磁盘空间，至少需要 {majority} 个。",
@@ -272,6 +276,14 @@ export const findings: Record<string, [string, string]> = {
   no_broker: ["没有 Broker 向此注册中心注册。", "请启动 Broker，并在其 broker.registries 中填写此注册中心。"],
   shard_unhealthy: ["{log} 状态异常：{detail}", "详情请见 {endpoint} 的日志。"],
   replica_full: ["{log} 的副本 {replica}（{endpoint}）磁盘已满。", makeRoom],
+  replica_slow_disk: [
+    "{log} 的副本 {replica}（{endpoint}）磁盘缓慢：一次写入最长需要 {amount}。",
+    "请检查存储卷是否被限速、硬盘是否故障，或是否有其他程序占用该磁盘。该副本会自动让出 Leader。",
+  ],
+  replica_bad_network: [
+    "{log} 的副本 {replica}（{endpoint}）网络异常：发往多数其他服务器的大消息未能及时得到响应。",
+    "请检查该机器的 MTU、防火墙和负载。该副本会自动让出 Leader。",
+  ],
   replica_silent: [
     "{log} 的副本 {replica}（{endpoint}）没有响应。",
     "请启动它；如果磁盘已丢失，请使用空目录。如果无法恢复，请用新副本替换：`fulmarctl shard replace {log} {replica} NEW`。",
@@ -285,6 +297,14 @@ export const findings: Record<string, [string, string]> = {
   cannot_reach: [
     "{role} {endpoint} 无法连接 {detail}",
     "如果其中一方刚刚启动，请几秒后再查看。否则请检查两者之间的网络、证书和用户，以及其配置中的地址。",
+  ],
+  short_of_resources: [
+    "{endpoint} 缺少文件描述符或内存：{detail}",
+    "请提高该上限（可用 `prlimit` 调整运行中的进程），或停止占用资源的程序；服务器会自动恢复。",
+  ],
+  too_many_connections: [
+    "{endpoint} 拒绝新的客户端：{detail}",
+    "请查找只建立连接而不关闭的客户端，提高该上限，或增加注册中心。",
   ],
   file_refused: ["{role} {endpoint} 无法加载文件：{detail}", "请修正该文件；在此之前，进程继续使用上一个版本。"],
   object_storage_fails: [
