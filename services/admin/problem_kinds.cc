@@ -94,6 +94,25 @@ constexpr ProblemKind kProblemKinds[] = {
      "replica {replica} of {log_name} at {endpoint} has a bad network: its large messages to most other servers get "
      "no answer in time",
      "check that machine's MTU, firewall and load. The replica gives way to another leader by itself"},
+    {"replica_silent", Severity::kDegraded, "{process} {detail}",
+     "start it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
+     "fulmarctl shard replace {log} {replica} NEW, or `fulmarctl node replace` for a whole machine"},
+    {"replica_not_back", Severity::kDegraded, "{process} is in the list of replicas, but has not joined",
+     "start it with an empty folder, or remove it from {role}.replicas and restart the others; "
+     "after a restore or recovery, keep its old folder, which may have messages that the log lacks"},
+    {"replica_contradicted", Severity::kDegraded, "{process} does not serve: {detail}",
+     "keep a copy of every replica's folder, and choose a side as that page says"},
+    {"replica_set_back", Severity::kDegraded, "{process} does not serve: {detail}",
+     "while the others have a leader, stop it, move its folder away, and start it with an empty one"},
+    {"replica_copying", Severity::kDegraded, "{process} is still copying the log, and has no vote yet ({detail})",
+     "wait; `fulmarctl shard list {log}` shows how far it is. Under traffic, the number of entries that it lacks can "
+     "grow "
+     "while it copies older, larger ones"},
+    {"process_silent", Severity::kDegraded, "{process} {detail}", "start it, or look at its log"},
+    {"process_not_serving", Severity::kDegraded, "{process} does not serve: {detail}", "its log says more"},
+    {"cannot_reach", Severity::kDegraded, "{process} cannot reach {detail}",
+     "if one of them has just started, look again in a few seconds. Otherwise check the network between them, their "
+     "certificates and users, the addresses in its configuration, and that each has the right data folder"},
     {"short_of_resources", Severity::kDegraded, "{endpoint} is short of file descriptors or memory: {detail}",
      "raise that limit, which `prlimit` can do for a running process, or end what uses it up; the server goes on by "
      "itself"},
