@@ -242,6 +242,14 @@ void LookAtLimits(const GetClusterStatusResponse& status, std::vector<Problem>& 
         problems.push_back(MakeProblem(code, {{"endpoint", process.endpoint()}, {"detail", cause.detail()}}));
     }
   }
+  // A process without descriptors may be unable to answer, but its leader has heard it.
+  for (const ShardReplicas& replicas : status.replicas()) {
+    for (const Replica& replica : replicas.replicas()) {
+      if (!Has(replica, log::Ailment::kShortage) || !named.insert(replica.endpoint()).second) continue;
+      const std::string detail = absl::StrCat("a write of ", NameOfLog(replicas.shard()), " waits for them");
+      problems.push_back(MakeProblem("short_of_resources", {{"endpoint", replica.endpoint()}, {"detail", detail}}));
+    }
+  }
 }
 
 void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems) {

@@ -9,6 +9,7 @@
 #include "services/broker/shard_impl.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
+#include "services/common/base/status_fields.h"
 #include "services/common/monitoring/log.h"
 #include "services/index/rows/clear_store.h"
 #include "services/index/rows/store_copy.h"
@@ -61,7 +62,7 @@ std::string ShardImpl::DamageText() const {
   const std::optional<ShardState::UnreadableRecord>& record = context_.state.unreadable();
   if (!record) {
     return absl::StrCat("the index of shard '", context_.options.name, "' is damaged (", why,
-                        "): stop the process and run `fulmar index rebuild`, which makes it again from the log");
+                        "). Unless the server builds it again by itself, stop it and run `fulmar index rebuild`");
   }
   std::string file;
   for (const log::SegmentInfo& segment : log_->Segments()) {
@@ -111,7 +112,7 @@ void ShardImpl::TrimBehindLeader(LogPosition begin) {
     if (!forgetting_ && phase_ != Phase::kStopping && phase_ != Phase::kStopped) {
       const absl::StatusOr<bool> done = context_.state.Trim(begin, trim_place_, kLookUpsPerSlice, on_moved);
       if (done.ok() && !*done) return false;
-      if (done.ok() && !context_.env.kv.GetStats().damaged) log_->RemoveSegmentsBelow(begin);
+      if (done.ok() && context_.state.damage().ok()) log_->RemoveSegmentsBelow(begin);
     }
     following_begin_ = false;
     return true;
@@ -192,6 +193,8 @@ void ShardImpl::OnStoreWritten(LogIndex applied) {
 
 absl::Status ShardImpl::TakesUserRecords() const {
   if (!context_.env.kv.crowded()) return absl::OkStatus();
+  if (const index::KvStore::Stats stats = context_.env.kv.GetStats(); stats.is_short)
+    return WithReason(errors::TooManyRequests(stats.problem), Reason::kShortage);
   return errors::TooManyRequests(absl::StrCat("no disk space for the index of shard '", context_.options.name, "'"));
 }
 

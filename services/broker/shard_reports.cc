@@ -328,16 +328,22 @@ void ShardImpl::OldestStoreTime(Done<absl::Time> done) {
 
 void ShardImpl::Status(Done<ShardStatus> done) {
   context_.Post([this, done = std::move(done)]() mutable {
+    CheckDamage();
     ShardStatus status;
     status.name = context_.options.name;
     status.log = log_->Stats();
     status.index = context_.env.kv.GetStats();
+    status.index.damaged = status.index.damaged || (phase_ == Phase::kDamaged && !context_.state.unreadable());
+    if (status.index.damaged) status.index.problem = context_.state.damage().message();
     status.serving = phase_ == Phase::kServing && status.log.fault.ok();
     status.claiming = phase_ == Phase::kClaiming && status.log.fault.ok() &&
                       context_.env.clock.Now() - context_.leads_since > kUsualClaim;
     status.health = !status.log.fault.ok()                                   ? status.log.fault
                     : phase_ == Phase::kServing || phase_ == Phase::kDamaged ? health_
                                                                              : WhyNot();
+    if (status.health.ok()) status.health = status.log.shortage;
+    // The replay may wait for the repair.
+    if (!status.serving && status.log.fault.ok() && !status.log.damage.ok()) status.health = status.log.damage;
     if (status.health.ok() && !status.index.healthy) status.health = absl::UnavailableError(status.index.problem);
     if (status.health.ok()) status.health = status.log.space;
     if (const size_t topics = context_.conflicts.size(); status.health.ok() && topics > 0) {

@@ -72,6 +72,8 @@ fulmar_test(log_fitness_test SRCS log_group_sick_test.cc replicas/fitness_test.c
 
 fulmar_test(raft_state_test SRCS format/raft_state_test.cc DEPS fulmar_log fulmar_sim)
 
+fulmar_test(log_repair_test SRCS log_repair_test.cc DEPS fulmar_log_test_node)
+
 fulmar_test(log_full_folder_test SRCS storage/full_folder_test.cc DEPS fulmar_log_test_node)
 
 fulmar_test(log_shortage_test SRCS storage/shortage_test.cc DEPS fulmar_log_test_node)

@@ -21,7 +21,7 @@ constexpr int64_t kMostGatheredBytes = 64 << 10;
 constexpr int64_t kReadAheadBytes = 4 << 20;
 // Entries whose terms the Raft core keeps at least, for followers that lag a little.
 constexpr int64_t kKeptTerms = 1024;
-// Until a far segment that could not be read is tried again.
+// Until a far or damaged segment that could not be read is tried again.
 constexpr absl::Duration kAfterUnavailable = absl::Seconds(1);
 
 }  // namespace
@@ -98,7 +98,7 @@ void LogImpl::ApplyEntry(const Entry& entry) {
     WriteState();
     SchedulePump();
   }
-  if (!start_.has_value()) start_ = LogStart{entry.index, entry.term, entry.end(), entry.time_ms};
+  if (!start_.has_value() && entry.index.value == 1) start_ = LogStart{entry.index, entry.term, entry.end(), entry.time_ms};
   if (!proposed_.empty() && proposed_.front().index == entry.index) {
     FULMAR_CHECK(proposed_.front().term == entry.term, "proposals of a lost term were failed when it was lost");
     Batch batch = std::move(proposed_.front());
@@ -158,7 +158,10 @@ void LogImpl::ReadForApply() {
 }
 
 void LogImpl::OnReadForApply(absl::StatusOr<ColdReader::Run> run) {
-  if (absl::IsUnavailable(run.status()) && !stopping_) {
+  const bool awaits_repair = absl::IsDataLoss(run.status()) && has_peers_;
+  if (awaits_repair) repairer_.Suspect(next_apply_.position);
+  const bool may_pass = awaits_repair || absl::IsUnavailable(run.status());
+  if (may_pass && !stopping_) {
     FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "replay_waits", {{"shard", options_.shard_name}, {"error", run.status()}});
     env_.shard.After(kAfterUnavailable, Guarded([this] {
                        reading_for_apply_ = false;
@@ -167,8 +170,8 @@ void LogImpl::OnReadForApply(absl::StatusOr<ColdReader::Run> run) {
     return;
   }
   reading_for_apply_ = false;
-  if (absl::IsUnavailable(run.status())) {
-    GiveUp(run.status());  // nothing is damaged: the log ends as a kill would end it
+  if (may_pass) {
+    GiveUp(run.status());  // the log ends as a kill would end it
   } else if (run.ok()) {
     read_ahead_.assign(std::make_move_iterator(run->entries.begin()), std::make_move_iterator(run->entries.end()));
   } else {
@@ -242,13 +245,8 @@ void LogImpl::StartReads() {
         env_.ReaderOf(reads.what.segment.base), [cold = cold_, what = reads.what] { return cold->ReadRecords(what); },
         [this, reads = GatheredReads{reads.what, std::move(reads.done)}](std::vector<absl::StatusOr<common::SharedBytes>> results) mutable {
           for (size_t i = 0; i < results.size(); ++i) {
-            const LogPosition position = reads.what.places[i].position;
-            const RecoveredSegment* const now = results[i].ok() ? nullptr : segments_.Find(position);
-            if (!results[i].ok() && (now == nullptr || now->header.base != reads.what.segment.base)) {
-              // Retention was faster; the file may hold other things by now.
-              results[i] = absl::NotFoundError(absl::StrCat("position ", position.value, " is not in the log any more"));
-            }
-            std::move(reads.done[i])(std::move(results[i]));
+            if (results[i].ok()) std::move(reads.done[i])(std::move(results[i]));
+            else repairer_.OnFailedRead(reads.what.segment, reads.what.places[i], results[i].status(), std::move(reads.done[i]));
           }
           reads_under_way_ -= std::ssize(results);
           MaybeFinishStop();

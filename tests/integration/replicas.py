@@ -249,7 +249,7 @@ def _(context):
     cluster.check_filled(0, sent)
 
 
-@case("a replica that finds its log damaged at its start is filled by the others, and keeps the damaged files until then")
+@case("a replica whose damaged log cannot be opened is filled by the others, and keeps the damaged files until then")
 def _(context):
     cluster = Cluster(context)
     cluster.ctl("topic", "create", "t", "--queues", 2)
@@ -257,7 +257,7 @@ def _(context):
     damaged = (cluster.leader() + 1) % 3
     broker = cluster.brokers[damaged]
     same(broker.stop(), 0, "status")
-    flip(segments(broker)[0], HEADER_BYTES + 300)
+    flip(segments(broker)[0], 300)
     broker.start()
     check(any(event["event"] == "log_damaged_and_set_aside" for event in broker.events()), broker.text())
     cluster.check_filled(damaged, sent)
@@ -273,13 +273,10 @@ def _(context):
     damaged = cluster.leader()
     broker = cluster.brokers[damaged]
     path = segments(broker)[1]
+    before = path.read_bytes()
     flip(path, HEADER_BYTES + 100_000)
-    broker.may_fail = True
-    same(broker.wait_end(60), 1, "it hands over, leaves the others and ends")
+    until(lambda: path.read_bytes() == before, 60, "the file has its bytes again")
     check(path.name in broker.text(), broker.text()[-2000:])
-    broker.start()
-    until(lambda: cluster.follows(damaged), FILL_SECONDS, "it has everything and votes")
-    cluster.ctl("shard", "transfer", "shard-0", damaged + 1)
     same(cluster.leader(), damaged, "who leads")
     got = cluster.registry.json("receive", "t", "--group", "g", "--max", 32, "--wait", "5s")
     same([one["messageId"] for one in got], sent, "all messages, from its own disk")

@@ -77,19 +77,19 @@ groups:
         expr: fulmar_log_fault == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} could not write or read its log ({{ $labels.log }}) and accepts nothing until it is restarted"
+          summary: "{{ $labels.instance }} could not write its log ({{ $labels.log }}) and accepts nothing until it is restarted"
           description: >-
-            A write failed, so it is unknown what the disk holds, or a leader could not read an entry that no majority has yet. Nothing that was
-            acknowledged is lost. Check the disk, and then restart the server. See docs/repair.md#a-failing-disk.
+            A write failed, so it is unknown what the disk holds. Nothing that was acknowledged is lost. Check the disk, and then restart the server.
+            See docs/repair.md#a-failing-disk.
           impact: "Clients are affected now"
       - alert: FulmarLogDamaged
-        expr: fulmar_log_damaged == 1
+        expr: fulmar_log_damaged == 1 or increase(fulmar_log_repairs_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} has damaged parts of the log ({{ $labels.log }})"
           description: >-
-            The disk is failing, so check it. The log event `log_damaged` names the file and the byte. A server with other replicas repairs itself. A
-            server without replicas has the only copy. It delivers all other messages, and the damaged ones stay until the retention deletes them. See
+            The disk is failing, so check it. The log event `log_damaged` names the file and the byte. A server repairs itself from any replica that
+            has a good copy, and this alert ends an hour later. Without one, it delivers all other messages, and the status says `log_damaged`. See
             docs/repair.md#a-failing-disk.
       - alert: FulmarShardFull
         expr: fulmar_replication_disk_full{log="broker"} == 1 and on (namespace, job, instance) fulmar_log_sends_refused{log="broker"} == 1

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/held/line_reads.h"
 #include "services/common/monitoring/log.h"
@@ -95,8 +96,16 @@ bool HeldTimers::FireSome() {
     }));
   }
   firing_ = false;
+  CheckCount();
   Arm();
   return true;
+}
+
+// A scan that merely ends is no proof that no timer is left. Half messages may stay in their line after their turn, so they cannot be counted here.
+void HeldTimers::CheckCount() {
+  const int64_t known = std::ssize(ahead_) + under_way_, counted = context_.state.held().counts().timers;
+  if (line_ != HeldLine::kTimers || !all_known_ || known >= counted) return;
+  context_.state.ReportDamage(absl::DataLossError(absl::StrCat("its line of timers has ", known, " of ", counted, " delayed messages")));
 }
 
 void HeldTimers::OnFired(HeldDue due, bool settled) {

@@ -47,6 +47,7 @@ class HeldTimers {
   void ReadAhead();
   void OnRead(HeldDue after, const std::vector<HeldDue>& next);
   void Arm();
+  void CheckCount();
 
   ShardContext& context_;
   const HeldLine line_;

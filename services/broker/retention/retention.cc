@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "services/broker/base/disk_claims.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/progress/history_check.h"
@@ -363,11 +364,13 @@ void Retention::Trim(LogPosition end) {
     };
     const int64_t before = waiting();
     const absl::StatusOr<bool> done = context_.state.Trim(end, at, kLookUpsPerSlice, [this](Queue& queue) { removals_.OnTrimmed(queue); }, may_trim);
-    if (waiting() < before) FULMAR_LOG(kError, "held_message_lost", {{"messages", before - waiting()}, {"begin", end.value}});
+    if (waiting() < before) {  // All of them were carried, unless the index has hidden some.
+      context_.state.ReportDamage(absl::DataLossError(absl::StrCat("retention has overlooked ", before - waiting(), " held messages below position ", end.value)));
+    }
     if (done.ok() && !*done) return false;
     trimming_ = false;
     // What the index cannot tell (it is damaged) may be needed for a new one.
-    if (!done.ok() || context_.env.kv.GetStats().damaged) return true;
+    if (!done.ok() || !context_.state.damage().ok()) return true;
     context_.log->RemoveSegmentsBelow(end);
     if (context_.log->Stats().begin >= end) FollowPlan();
     return true;

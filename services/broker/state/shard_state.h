@@ -202,9 +202,9 @@ class ShardState {
                             MayTrim may_trim = [](const Queue&) { return true; });
   // Grows with everything that this process applies, by the look-ups that retention will need to remove it again.
   int64_t look_ups_owed() const;
-  // Not OK: the index holds what the log cannot have told it. From then on nothing is applied and nothing written, for it would only make
+  // Not OK: the index cannot be read, or holds what the log cannot have told it. From then on nothing is applied and nothing written, for it would only make
   // the index worse; a new one, made from the log, is right again. The first reason stays.
-  const absl::Status& damage() const { return damage_.ok() ? held_.damage() : damage_; }
+  const absl::Status& damage() const { return !kv_.damage().ok() ? kv_.damage() : damage_.ok() ? held_.damage() : damage_; }
   void ReportDamage(const absl::Status& why) { damage_.Update(why); }
   // Set when it is a record of the log that cannot be decoded: then no new index helps.
   struct UnreadableRecord {

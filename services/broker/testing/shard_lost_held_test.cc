@@ -1,5 +1,6 @@
-// Retention reports a waiting message that it removes, which only a fault of ours can make it do.
+// An index that hides a waiting message without any error is damaged, and the shard's own counts tell.
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -11,9 +12,7 @@
 namespace fulmar::broker {
 namespace {
 
-using ::testing::ContainsRegex;
 using ::testing::HasSubstr;
-using ::testing::Not;
 
 // Two delayed messages wait in a sealed segment.
 class LostHeldMessageTest : public ShardHeldTest {
@@ -22,6 +21,7 @@ class LostHeldMessageTest : public ShardHeldTest {
     world.options.retention_time = absl::Minutes(1);
     Topic("later", index::TopicType::kDelay);
     world.Start();
+    ASSERT_THAT(world.Drain("later", "g"), testing::IsEmpty());  // From now on, the retention waits for this group.
     SendCommand command = ShardWorld::MakeSend("later", {"first", "second"}, "");
     command.type = 3;
     for (NewMessage& message : command.messages)
@@ -37,6 +37,16 @@ class LostHeldMessageTest : public ShardHeldTest {
     }
     return rows;
   }
+  void ExpectBothAfterRebuild(const std::string& damage) {
+    const ShardStatus status = world.Status();
+    EXPECT_TRUE(status.index.damaged);
+    EXPECT_THAT(std::string(status.health.message()), HasSubstr(damage));
+    world.Kill();
+    world.kv = std::make_unique<index::MemKv>();
+    world.Start();
+    world.scheduler.RunFor(absl::Hours(1));
+    EXPECT_THAT(world.Drain("later", "g"), testing::UnorderedElementsAre("first", "second"));
+  }
   void RunRetention() {
     world.scheduler.RunFor(absl::Minutes(2));
     ASSERT_THAT(quiet.Text(), HasSubstr("retention_removes_segments"));
@@ -46,11 +56,11 @@ class LostHeldMessageTest : public ShardHeldTest {
 TEST_F(LostHeldMessageTest, NothingIsReportedIfAllAreCarried) {
   RunRetention();
 
-  EXPECT_THAT(quiet.Text(), Not(HasSubstr("held_message_lost")));
+  EXPECT_TRUE(world.Status().serving);
 }
 
 // Method: the row of the first message is hidden until retention has carried the second one.
-TEST_F(LostHeldMessageTest, OneThatRetentionHasOverlookedIsReported) {
+TEST_F(LostHeldMessageTest, OneThatRetentionHasOverlookedKeepsItsSegment) {
   const auto rows = BodyRows();
   ASSERT_EQ(rows.size(), 2u);
   index::KvBatch hide, show;
@@ -62,7 +72,19 @@ TEST_F(LostHeldMessageTest, OneThatRetentionHasOverlookedIsReported) {
 
   RunRetention();
 
-  EXPECT_THAT(quiet.Text(), ContainsRegex("held_message_lost.*\"messages\":1,"));
+  ExpectBothAfterRebuild("retention has overlooked 1 held messages");
+}
+
+TEST_F(LostHeldMessageTest, ALineOfTimersThatEndsBeforeItsCountIsDamage) {
+  world.Stop();
+  index::KvBatch hide;
+  hide.Delete(world.kv->Scan("wt", "wu")->key());
+  world.kv->Write(hide);
+
+  ASSERT_TRUE(world.TryStart().ok());
+  world.scheduler.RunFor(absl::Seconds(5));
+
+  ExpectBothAfterRebuild("has 1 of 2 delayed messages");
 }
 
 }  // namespace

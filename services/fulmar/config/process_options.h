@@ -75,7 +75,9 @@ struct AreDelayLevels : common::option_checks::Any {
          "call each other over TLS and show their certificates. Unless the mode is both, no other caller is accepted as one of "  \
          "them.")                                                                                                                 \
   OPTION(int32_t, max_connections, 20000, Between(1, 1000000), kRestart,                                                          \
-         "Maximum number of open connections. Further ones are closed at once.")                                                  \
+         "Maximum number of open connections on all ports together, but for that of the metrics. The server admits fewer if its " \
+         "limit of file descriptors demands that. Further clients are refused; other servers, health checks and administration "  \
+         "still get through.")                                                                                                    \
   OPTION(int64_t, client_memory_bytes, 0, ZeroOrBetween(8_MiB, 1048576_MiB), kRestart,                                            \
          "Memory that clients can make the server hold: connections, open calls, unfinished requests, and answers that they do "  \
          "not read. At this limit, the server ends calls of the clients that hold most. One request gets at most a quarter of "   \
@@ -180,7 +182,7 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
 
 #define SCRUB_OPTION(OPTION)                                                                                                        \
   OPTION(absl::Duration, log_scrub_interval, absl::Hours(24), Between(absl::ZeroDuration(), absl::Hours(24 * 365)), kRestart,       \
-         "Time between two checks of all closed segments for damage. A check reads 16 MiB a second, and the other replicas repair " \
+         "Time between two checks of the whole log and of its index for damage. Each reads 16 MiB a second, and the server repairs " \
          "what it finds. 0: no checks.")
 
 #define BROKER_OPTIONS(OPTION)                                                                                                      \

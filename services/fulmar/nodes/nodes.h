@@ -20,19 +20,17 @@
 #include "services/common/threads/thread_executor.h"
 #include "services/fulmar/config/process_options.h"
 #include "services/fulmar/config/replicas.h"
+#include "services/fulmar/nodes/node_care.h"
+#include "services/fulmar/nodes/node_index.h"
 #include "services/fulmar/nodes/shard_metrics.h"
 #include "services/fulmar/nodes/shard_tier.h"
 #include "services/index/ports.h"
 #include "services/index/rocks/rocks_kv.h"
 #include "services/insight/loss_counts.h"
-#include "services/log/storage/scrubber.h"
 #include "services/members/agreed_clock.h"
 #include "services/offset/offset_core.h"
 
 namespace fulmar {
-
-// Told of damage that was found in a log while it was in use: DataLoss with file and byte.
-using OnDamage = std::function<void(const absl::Status&)>;
 
 // What every part of the process borrows of the system. Lives as long as main().
 struct Machine {
@@ -41,6 +39,7 @@ struct Machine {
   members::AgreedClock clock{system_clock};
   common::SystemRandom random;
   common::Metrics metrics;
+  DamageNotes damage;
 };
 
 // Where the parts keep what they keep, below server.data.
@@ -76,25 +75,6 @@ struct LogThreads {
   common::ThreadExecutor shard;
 };
 
-// What keeps one log whole while it is in use. Its work is done on `background`, which has stopped when this goes.
-class LogCare {
- public:
-  LogCare(std::string dir, common::Files& files, common::Executor& background, LogMetrics& metrics, std::function<bool(const std::string&)> has_moved = nullptr)
-      : dir_(std::move(dir)), has_moved_(std::move(has_moved)), files_(files), background_(background), metrics_(metrics) {}
-  // Reads the log through from time to time; an `interval` of 0: never. `on_damage` on the thread of `background`. Once.
-  void Scrub(absl::Duration interval, OnDamage on_damage);
-  // The others have taken this replica in: what is left of a damaged log can go.
-  void RemoveSetAside();
-
- private:
-  const std::string dir_;
-  const std::function<bool(const std::string&)> has_moved_;  // a segment, to object storage
-  common::Files& files_;
-  common::Executor& background_;
-  LogMetrics& metrics_;
-  std::unique_ptr<log::Scrubber> scrubber_;
-};
-
 // The offset service with its threads and its index.
 class OffsetNode {
  public:
@@ -106,15 +86,16 @@ class OffsetNode {
   void Stop();
   offset::OffsetCore& core() { return *core_; }
   LogMetrics& log_metrics() { return log_metrics_; }
-  LogCare& log_care() { return log_care_; }
+  NodeCare& care() { return care_; }
 
  private:
-  OffsetNode(Machine& machine, const std::string& log_dir)
-      : threads_("offset", 1), log_metrics_(machine.metrics, "offset"), log_care_(log_dir, machine.files, threads_.background, log_metrics_) {}
+  OffsetNode(Machine& machine, const ProcessOptions& options, const std::string& log_dir)
+      : threads_("offset", 1), log_metrics_(machine.metrics, "offset"), care_(log_dir, machine.files, threads_.background, machine.damage),
+        index_(OffsetIndexOptions(options), threads_.background, care_) {}
   LogThreads threads_;
   LogMetrics log_metrics_;
-  LogCare log_care_;
-  std::unique_ptr<index::RocksKv> kv_;
+  NodeCare care_;
+  NodeIndex index_;
   std::unique_ptr<offset::OffsetCore> core_;
   bool stopped_ = false;
 };
@@ -138,7 +119,7 @@ class BrokerNode {
   ShardMetrics& metrics() { return shard_metrics_; }
   const insight::LossCounts& losses() const { return losses_; }
   LogMetrics& log_metrics() { return log_metrics_; }
-  LogCare& log_care() { return log_care_; }
+  NodeCare& care() { return care_; }
 
  private:
   BrokerNode(Machine& machine, const ProcessOptions& options, const std::string& log_dir);
@@ -146,10 +127,10 @@ class BrokerNode {
   LogThreads threads_;
   const common::EventLoops* helpers_ = nullptr;
   LogMetrics log_metrics_;
-  LogCare log_care_;
+  NodeCare care_;
   ShardMetrics shard_metrics_;
   insight::LossCounts losses_;
-  std::unique_ptr<index::RocksKv> kv_;
+  NodeIndex index_;
   std::unique_ptr<broker::Shard> shard_;
   std::unique_ptr<ShardTier> tier_;  // null: no object storage
   bool stopped_ = false;

@@ -28,8 +28,9 @@ LogMetrics::LogMetrics(common::Metrics& metrics, const std::string& log_name)
       space_low_(metrics.AddGauge("fulmar_log_space_low", "1 while the disk has less free space than broker.disk.warn_bytes.", {{"log", log_name}})),
       space_exhausted_(metrics.AddGauge("fulmar_log_space_exhausted", "1 while the disk is full and new messages are refused.", {{"log", log_name}})),
       sends_refused_(metrics.AddGauge("fulmar_log_sends_refused", "1 while this leader refuses new messages because its disk, or the disks of too many other replicas, are full.", {{"log", log_name}})),
-      fault_(metrics.AddGauge("fulmar_log_fault", "1 after a write or sync has failed, or a leader could not read an entry that no majority has. Nothing is accepted until a restart.", {{"log", log_name}})),
-      damaged_(metrics.AddGauge("fulmar_log_damaged", "1 if a check of the log has found damage since the last start.", {{"log", log_name}})),
+      fault_(metrics.AddGauge("fulmar_log_fault", "1 after a write or sync has failed. Nothing is accepted until a restart.", {{"log", log_name}})),
+      damaged_(metrics.AddGauge("fulmar_log_damaged", "1 while the log has damage that is not repaired.", {{"log", log_name}})),
+      repairs_(metrics.AddCounter("fulmar_log_repairs_total", "Damaged places of the log that were repaired.", {{"log", log_name}})),
       format_version_(metrics.AddGauge("fulmar_format_version", "Format version of the log. It rises when an upgrade is finalised.", {{"log", log_name}})),
       replicas_(metrics, log_name) {
   metrics.AddGauge("fulmar_format_newest_version", "Newest format version that this program knows.", {{"log", log_name}}).Set(kNewestFormatVersion);
@@ -55,6 +56,8 @@ void LogMetrics::Show(const log::LogStats& stats, const log::ReplicaGroup& repli
   space_exhausted_.Set(stats.space_exhausted ? 1 : 0);
   sends_refused_.Set(stats.leader && !stats.space.ok() ? 1 : 0);
   fault_.Set(stats.fault.ok() ? 0 : 1);
+  damaged_.Set(stats.damage.ok() ? 0 : 1);
+  repairs_.Add(stats.repairs - repairs_.value());
 }
 
 ShardMetrics::ShardMetrics(common::Metrics& metrics, size_t max_series)

@@ -26,8 +26,6 @@ class LogMetrics final : public log::LogObserver {
   // `log_name` ("broker", "offset") tells apart the logs of one process.
   LogMetrics(common::Metrics& metrics, const std::string& log_name);
   void OnSync(absl::Duration took, uint64_t bytes, uint64_t records) override;
-  // The log was read through, and a part of it was damaged. Any thread.
-  void OnDamage() { damaged_.Set(1); }
   // Sizes and positions; from the thread that polls the status.
   void Show(const log::LogStats& stats, const log::ReplicaGroup& replicas);
   void ShowFormat(uint32_t version) { format_version_.Set(version); }
@@ -49,6 +47,7 @@ class LogMetrics final : public log::LogObserver {
   common::Gauge& sends_refused_;
   common::Gauge& fault_;
   common::Gauge& damaged_;
+  common::Counter& repairs_;
   common::Gauge& format_version_;
   ReplicaMetrics replicas_;
 };

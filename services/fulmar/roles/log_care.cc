@@ -1,5 +1,9 @@
 #include "services/fulmar/roles/log_care.h"
 
+#include <functional>
+#include <string>
+#include <utility>
+
 #include "absl/strings/str_cat.h"
 
 namespace fulmar {
@@ -32,6 +36,15 @@ std::shared_ptr<ReplicaJoiner> JoinerOf(Process& process, const ReplicaLink& lin
     return false;
   });
   return joiner;
+}
+
+void CareForLog(Process& process, NodeCare& care, const std::shared_ptr<ReplicaJoiner>& joiner) {
+  NodeCare::Remedies remedies{.restart = [&process] { process.Restart(); }};
+  if (joiner != nullptr) {
+    joiner->Start([&care] { care.RemoveSetAside(); });
+    remedies.leave = [&joiner = *joiner](std::function<void()> left) { joiner.Leave(std::move(left)); };
+  }
+  care.RepairBy(std::move(remedies));
 }
 
 }  // namespace fulmar

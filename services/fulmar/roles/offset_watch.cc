@@ -84,6 +84,7 @@ void OffsetWatch::Show(const offset::OffsetStatus& status) {
     last_status_ = status;
   }
   if (on_health_) on_health_(health);
+  node_.care().Look(status.log, status.index);
   metrics_.Show(status);
   node_.log_metrics().Show(status.log, status.replicas);
   node_.log_metrics().ShowFormat(node_.core().format_version());

@@ -55,6 +55,7 @@ void ShardWatch::Seen(absl::StatusOr<broker::ShardStatus> status) {
     const absl::Status& note =
         status->serving ? status->health : status->log.space;  // a follower that is full is healthy, too
     process_.SetNote(std::string(note.message()));
+    node_.care().Look(status->log, status->index);
     CopyDrains(status->drains);
     if (++looks_ % kStatusesPerMetrics == 1) ShowMetrics(*std::move(status));
   }

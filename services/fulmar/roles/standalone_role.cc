@@ -16,7 +16,9 @@
 #include "services/fulmar/roles/broker_parts.h"
 #include "services/fulmar/roles/classic_edge.h"
 #include "services/fulmar/roles/console_port.h"
+#include "services/fulmar/roles/fence.h"
 #include "services/fulmar/roles/insight_services.h"
+#include "services/fulmar/roles/log_care.h"
 #include "services/fulmar/roles/message_calls.h"
 #include "services/fulmar/roles/offset_watch.h"
 #include "services/fulmar/roles/registry_parts.h"
@@ -84,8 +86,12 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
   process.server().AddService(registry);
   process.server().AddService(offset_service);
   process.server().AddService(ledger_service);
+  Fence fence(process);
 
   FULMAR_RETURN_IF_ERROR(process.Serve());
+  fence.Start();
+  CareForLog(process, offset->care(), /*joiner=*/nullptr);
+  CareForLog(process, broker->care(), /*joiner=*/nullptr);
   offset->Start();
   offset_watch->Start();
   broker->Start();
@@ -99,8 +105,6 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
     offset_watch->LookOnceMore();  // a shard that serves has claimed its progress there
   });
   watch->Start();
-  offset->log_care().Scrub(options.offset.log_scrub_interval, nullptr);
-  broker->log_care().Scrub(options.broker.log_scrub_interval, nullptr);
   if (on_started) on_started(process, {message_calls.address(), console.address()});
 
   process.WaitForEnd();

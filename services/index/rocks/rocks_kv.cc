@@ -13,13 +13,16 @@
 #include "rocksdb/env.h"
 #include "rocksdb/listener.h"
 #include "rocksdb/write_batch.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
 #include "services/index/store/overlay.h"
 #include "services/index/rocks/rocks_files.h"
 #include "services/index/rocks/rocks_import.h"
+#include "services/index/rocks/rocks_lost_reads.h"
 #include "services/index/rocks/rocks_manifest.h"
 #include "services/index/rocks/rocks_options.h"
 #include "services/index/rocks/rocks_reserve.h"
+#include "services/index/rocks/rocks_scrub.h"
 
 // Batches are gathered until they are some KiB, or until somebody reads: a message alone would cost RocksDB four times its share of many.
 //
@@ -83,26 +86,45 @@ class BatchReader final : public rocksdb::WriteBatch::Handler {
   KvBatch& out_;
 };
 
+// It ends at the first read that fails, also if RocksDB would go on (rocks_lost_reads.h), and tells the store.
 class RocksIterator : public KvStore::Iterator {
  public:
-  RocksIterator(rocksdb::DB& db, std::string_view begin, std::string_view end) : begin_(begin), end_(end) {
+  RocksIterator(const KvStore& store, rocksdb::DB& db, std::string_view begin, std::string_view end) : store_(store), begin_(begin), end_(end) {
     end_slice_ = end_;
     rocksdb::ReadOptions options;
     options.iterate_upper_bound = &end_slice_;
-    it_.reset(db.NewIterator(options));
-    Seek(begin);
+    Move([&] { it_.reset(db.NewIterator(options)); it_->Seek(begin_); });
   }
-  void Seek(std::string_view key) override { it_->Seek(ToSlice(key < begin_ ? std::string_view(begin_) : key)); }
-  bool Valid() const override { return it_->Valid(); }
-  void Next() override { it_->Next(); }
+  void Seek(std::string_view key) override {
+    Move([&] { it_->Seek(ToSlice(key < begin_ ? std::string_view(begin_) : key)); });
+  }
+  bool Valid() const override { return is_valid_; }
+  void Next() override {
+    Move([&] { it_->Next(); });
+  }
   std::string_view key() const override { return ToView(it_->key()); }
   std::string_view value() const override { return ToView(it_->value()); }
-  absl::Status status() const override { return FromRocks(it_->status(), "index: scan"); }
+  absl::Status status() const override { return status_; }
 
  private:
+  template <class Step>
+  void Move(Step step) {
+    const int64_t failed_before = FailedReadsOfThisThread();
+    step();
+    const bool has_failed = FailedReadsOfThisThread() != failed_before;
+    is_valid_ = it_->Valid() && !has_failed && status_.ok();
+    if (is_valid_) return;
+    status_.Update(FromRocks(it_->status(), "index: scan"));
+    if (has_failed) status_.Update(absl::DataLossError("index: scan: a block of a table cannot be read"));
+    store_.ReportDamage(status_);
+  }
+
+  const KvStore& store_;
   const std::string begin_, end_;
   rocksdb::Slice end_slice_;
   std::unique_ptr<rocksdb::Iterator> it_;
+  bool is_valid_ = false;
+  absl::Status status_;
 };
 
 absl::Status MakeDirs(rocksdb::Env& env, const std::string& dir) {
@@ -118,8 +140,8 @@ absl::Status MakeDirs(rocksdb::Env& env, const std::string& dir) {
 
 class RocksKv::State : public std::enable_shared_from_this<RocksKv::State> {
  public:
-  State(const RocksKvOptions& options, common::Executor& background)
-      : max_overlay_bytes_(options.max_overlay_bytes), background_(background) {
+  State(const KvStore& store, const RocksKvOptions& options, common::Executor& background)
+      : store_(store), max_overlay_bytes_(options.max_overlay_bytes), background_(background), scrub_(options.scrub_interval) {
     write_options_.disableWAL = true;
     write_options_.no_slowdown = true;
   }
@@ -159,9 +181,10 @@ class RocksKv::State : public std::enable_shared_from_this<RocksKv::State> {
   void OnFullDisk(const rocksdb::IOStatus& status) ABSL_LOCKS_EXCLUDED(problem_mutex_);
   // Why nothing can be flushed now; OK: nothing is known.
   absl::Status Trouble() const ABSL_LOCKS_EXCLUDED(problem_mutex_);
-  void SetDamage(const absl::Status& status) const ABSL_LOCKS_EXCLUDED(problem_mutex_);
+  void ScrubAfter(absl::Duration delay);
   uint64_t Property(const std::string& name) const;
 
+  const KvStore& store_;  // until Close()
   const uint64_t max_overlay_bytes_;
   common::Executor& background_;
   rocksdb::WriteOptions write_options_;
@@ -174,6 +197,7 @@ class RocksKv::State : public std::enable_shared_from_this<RocksKv::State> {
 
   absl::Mutex maintenance_;  // one at a time recovers and drains; taken before the others, may be held for long
   bool closed_ ABSL_GUARDED_BY(maintenance_) = false;
+  RocksScrub scrub_ ABSL_GUARDED_BY(maintenance_);
 
   mutable absl::Mutex write_mutex_ ABSL_ACQUIRED_AFTER(maintenance_);  // short: one memtable insert
   rocksdb::WriteBatch gathered_ ABSL_GUARDED_BY(write_mutex_);  // empty while there is an overlay
@@ -186,7 +210,6 @@ class RocksKv::State : public std::enable_shared_from_this<RocksKv::State> {
   mutable absl::Mutex problem_mutex_ ABSL_ACQUIRED_AFTER(write_mutex_);
   absl::Status failure_ ABSL_GUARDED_BY(problem_mutex_);         // RocksDB has given up; stays until it is opened again
   absl::Status full_ ABSL_GUARDED_BY(problem_mutex_);            // a thread waits for space
-  mutable absl::Status damage_ ABSL_GUARDED_BY(problem_mutex_);  // stays until the index is rebuilt
   bool scheduled_ ABSL_GUARDED_BY(problem_mutex_) = false;
   uint64_t flushes_ ABSL_GUARDED_BY(problem_mutex_) = 0;  // that ended well
 };
@@ -238,18 +261,34 @@ absl::Status RocksKv::State::Open(const RocksKvOptions& options) {
   if (!status.ok()) return FromRocks(status, absl::StrCat("index: open ", options.dir));
   RocksImport::RemoveLeftOver(*rocks.env, options.dir);
   reserve.Keep();
+  if (options.scrub_interval > absl::ZeroDuration()) ScrubAfter(std::min(absl::Minutes(1), options.scrub_interval));
   return absl::OkStatus();
+}
+
+void RocksKv::State::ScrubAfter(absl::Duration delay) {
+  background_.After(delay, [weak = weak_from_this()] {
+    const std::shared_ptr<State> state = weak.lock();
+    if (state == nullptr) return;
+    absl::MutexLock lock(&state->maintenance_);
+    if (state->closed_) return;
+    const absl::StatusOr<absl::Duration> pause = state->scrub_.Step(*state->db_);
+    pause.ok() ? state->ScrubAfter(*pause) : state->store_.ReportDamage(pause.status());
+  });
 }
 
 void RocksKv::State::Close() {
   absl::MutexLock lock(&maintenance_);
   closed_ = true;
-  files_->Stop();
+  if (files_ != nullptr) files_->Stop();
   db_.reset();
 }
 
 void RocksKv::State::Write(const KvBatch& batch) {
   absl::MutexLock lock(&write_mutex_);
+  if (!store_.damage().ok()) {  // The batch may rest on a short answer, so it must not become durable.
+    WriteGathered();
+    return AddToOverlay(batch);
+  }
   if (!overlay_.empty()) return AddToOverlay(batch);
   Append(batch, gathered_);
   has_gathered_ = true;
@@ -297,15 +336,15 @@ std::optional<std::string> RocksKv::State::Get(std::string_view key) {
   std::string value;
   const rocksdb::Status status = db_->Get(rocksdb::ReadOptions(), ToSlice(key), &value);
   if (status.ok()) return value;
-  if (!status.IsNotFound()) SetDamage(FromRocks(status, "index: read"));
+  if (!status.IsNotFound()) store_.ReportDamage(FromRocks(status, "index: read"));
   return std::nullopt;
 }
 
 std::unique_ptr<KvStore::Iterator> RocksKv::State::Scan(std::string_view begin, std::string_view end) {
   ShowGathered();
-  if (!has_overlay_) return std::make_unique<RocksIterator>(*db_, begin, end);
+  if (!has_overlay_) return std::make_unique<RocksIterator>(store_, *db_, begin, end);
   absl::MutexLock lock(&write_mutex_);  // no batch may come between the two views
-  return MergeOverlay(std::make_unique<RocksIterator>(*db_, begin, end), overlay_.Range(begin, end));
+  return MergeOverlay(std::make_unique<RocksIterator>(store_, *db_, begin, end), overlay_.Range(begin, end));
 }
 
 void RocksKv::State::FlushAsync() {
@@ -346,8 +385,10 @@ std::optional<std::string> RocksKv::State::GetDurable(std::string_view key) cons
   rocksdb::ReadOptions options;
   options.read_tier = rocksdb::kPersistedTier;
   std::string value;
-  if (!db_->Get(options, ToSlice(key), &value).ok()) return std::nullopt;
-  return value;
+  const rocksdb::Status status = db_->Get(options, ToSlice(key), &value);
+  if (status.ok()) return value;
+  if (!status.IsNotFound()) store_.ReportDamage(FromRocks(status, "index: read"));
+  return std::nullopt;
 }
 
 // At most one task waits at a time; one that is due later also serves who wanted it earlier, which only a stall (10 ms)
@@ -419,6 +460,7 @@ absl::Status RocksKv::State::Drain() {
 }
 
 void RocksKv::State::Fail(const absl::Status& status) {
+  if (absl::IsDataLoss(status)) store_.ReportDamage(status);  // a compaction has met it
   absl::MutexLock lock(&problem_mutex_);
   failure_.Update(status);
 }
@@ -426,19 +468,15 @@ void RocksKv::State::Fail(const absl::Status& status) {
 void RocksKv::State::OnFullDisk(const rocksdb::IOStatus& status) {
   {
     absl::MutexLock lock(&problem_mutex_);
-    full_ = FromRocks(status, "index: waiting for space");
+    full_ = FromRocks(status, SaysShortage(status) ? "index: waiting for file descriptors or memory" : "index: waiting for space");
   }
   if (status.ok()) Schedule(absl::ZeroDuration());
 }
 
 absl::Status RocksKv::State::Trouble() const {
+  if (!store_.damage().ok()) return store_.damage();
   absl::MutexLock lock(&problem_mutex_);
   return failure_.ok() ? full_ : failure_;
-}
-
-void RocksKv::State::SetDamage(const absl::Status& status) const {
-  absl::MutexLock lock(&problem_mutex_);
-  damage_.Update(status);
 }
 
 uint64_t RocksKv::State::Property(const std::string& name) const {
@@ -475,10 +513,11 @@ KvStore::Stats RocksKv::State::GetStats() const {
     stats.overlay_bytes = overlay_.bytes();
   }
   absl::MutexLock lock(&problem_mutex_);
-  stats.damaged = !damage_.ok();
-  for (const absl::Status& problem : {damage_, failure_, full_}) {
+  stats.damaged = !store_.damage().ok();
+  for (const absl::Status& problem : {store_.damage(), failure_, full_}) {
     if (problem.ok()) continue;
     stats.healthy = false;
+    stats.is_short = IsShortage(problem);
     stats.problem = problem.message();
     break;
   }
@@ -486,9 +525,9 @@ KvStore::Stats RocksKv::State::GetStats() const {
 }
 
 absl::StatusOr<std::unique_ptr<RocksKv>> RocksKv::Open(const RocksKvOptions& options, common::Executor& background) {
-  auto state = std::make_shared<State>(options, background);
-  if (absl::Status status = state->Open(options); !status.ok()) return status;
-  return std::unique_ptr<RocksKv>(new RocksKv(std::move(state)));
+  std::unique_ptr<RocksKv> kv(new RocksKv(options, background));
+  FULMAR_RETURN_IF_ERROR(kv->state_->Open(options));
+  return kv;
 }
 
 absl::Status RocksKv::Remove(const std::string& dir) {
@@ -505,7 +544,7 @@ absl::Status RocksKv::Remove(const std::string& dir) {
   return absl::OkStatus();
 }
 
-RocksKv::RocksKv(std::shared_ptr<State> state) : state_(std::move(state)) {}
+RocksKv::RocksKv(const RocksKvOptions& options, common::Executor& background) : state_(std::make_shared<State>(*this, options, background)) {}
 RocksKv::~RocksKv() { state_->Close(); }
 void RocksKv::Write(const KvBatch& batch) { state_->Write(batch); }
 bool RocksKv::crowded() const { return state_->crowded(); }

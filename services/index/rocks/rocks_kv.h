@@ -27,6 +27,7 @@ struct RocksKvOptions {
   uint64_t max_overlay_bytes = 64 << 20;  // of what waits in memory; above, the store is crowded()
   int max_open_files = 512;
   absl::Duration retry_interval = absl::Seconds(1);  // between attempts to write to a full disk
+  absl::Duration scrub_interval = absl::ZeroDuration();  // between two checks of all tables (rocks_scrub.h); 0: none is made
   rocksdb::Env* env = nullptr;                       // borrowed; tests put faults here
 };
 
@@ -35,7 +36,8 @@ struct RocksKvOptions {
 //          (starting a flush, writing what had to wait); outlives it.
 // Threads: one writer, readers anywhere. Write never waits for the disk: what RocksDB does not take at once (memtables full)
 //          stays in memory, in order, visible to readers, and is retried on `background`.
-// Errors:  a full disk is waited out on RocksDB's threads. Any other error is final: nothing is flushed until the next Open.
+// Errors:  a full disk and a shortage are waited out (PatientFiles). Any other error is final: nothing is flushed until the next Open.
+//          Every read that fails, also RocksDB's own, sets damage(). Later batches then stay in memory.
 // Crash:   whole batches, in order, up to some batch at or behind the last flush. Destruction without Flush() is a crash.
 class RocksKv : public KvStore {
  public:
@@ -59,7 +61,7 @@ class RocksKv : public KvStore {
 
  private:
   class State;
-  explicit RocksKv(std::shared_ptr<State> state);
+  RocksKv(const RocksKvOptions& options, common::Executor& background);
   const std::shared_ptr<State> state_;  // shared with tasks that wait on `background`
 };
 

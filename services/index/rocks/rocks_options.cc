@@ -13,9 +13,11 @@
 #include "rocksdb/slice_transform.h"
 #include "rocksdb/sst_file_manager.h"
 #include "rocksdb/table.h"
+#include "services/common/base/shortage.h"
 #include "services/index/rows/keys.h"
 #include "services/index/rocks/rocks_files.h"
 #include "services/index/rocks/rocks_look_ups.h"
+#include "services/index/rocks/rocks_lost_reads.h"
 
 namespace fulmar::index {
 namespace {
@@ -104,6 +106,7 @@ rocksdb::Options MakeRocksOptions(const RocksKvOptions& options) {
   // Each merges all of the next level, since every memtable holds entries of all queues: half as many take a third off their CPU.
   rocks.level0_file_num_compaction_trigger = 8;
   KeepLookUpsApart(rocks);
+  CountFailedReads(rocks);
 
   rocksdb::BlockBasedTableOptions table;
   table.block_cache = rocksdb::NewLRUCache(options.block_cache_bytes);
@@ -125,6 +128,7 @@ absl::Status FromRocks(const rocksdb::Status& status, const std::string& what) {
   if (status.ok()) return absl::OkStatus();
   const std::string text = absl::StrCat(what, ": ", status.ToString());
   if (SaysDiskFull(status)) return absl::ResourceExhaustedError(text);
+  if (SaysShortage(status)) return ShortageError(text);
   if (status.IsCorruption()) return absl::DataLossError(text);
   if (status.IsIOError() && absl::StrContains(text, "lock ")) return absl::UnavailableError(text);
   return absl::UnknownError(text);

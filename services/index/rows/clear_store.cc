@@ -10,7 +10,8 @@ namespace {
 constexpr absl::Duration kPause = absl::Milliseconds(20);
 
 void WaitUntilEmpty(KvStore& kv, common::Executor& executor, absl::AnyInvocable<void() &&> done) {
-  if (!kv.GetDurable(kAppliedKey).has_value()) return std::move(done)();
+  // A damaged store makes nothing durable any more, and is about to be deleted.
+  if (!kv.GetDurable(kAppliedKey).has_value() || !kv.damage().ok()) return std::move(done)();
   executor.After(kPause, [&kv, &executor, done = std::move(done)]() mutable { WaitUntilEmpty(kv, executor, std::move(done)); });
 }
 

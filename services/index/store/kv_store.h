@@ -1,8 +1,10 @@
 #ifndef FULMAR_INDEX_KV_STORE_H_
 #define FULMAR_INDEX_KV_STORE_H_
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -42,7 +44,7 @@ class KvStore {
   // True: twice as much waits, and nothing at all should be written.
   virtual bool overfull() const { return false; }
 
-  // Nothing when the key is not there; damage is answered so too, and makes the store unhealthy for good (Stats).
+  // Nothing when the key is not there; a read that fails is answered so too, and sets damage().
   virtual std::optional<std::string> Get(std::string_view key) const = 0;
 
   class Iterator {
@@ -83,10 +85,26 @@ class KvStore {
     uint64_t disk_bytes = 0, memtable_bytes = 0, overlay_bytes = 0;  // overlay: written while the disk refused
     uint64_t block_cache_bytes = 0, pending_compaction_bytes = 0, estimated_keys = 0;
     bool healthy = true;
+    bool is_short = false;  // it waits for file descriptors or memory
     bool damaged = false;  // a read met bytes that nobody wrote: what is missing may be there; only a new index helps
     std::string problem;  // of the last failed write, flush or recovery while not healthy
   };
   virtual Stats GetStats() const = 0;
+
+  // Not OK: a read has met damage, so an answer since may have lacked rows. Only a new store helps. The first reason stays.
+  // Both are cheap, and any thread may call them.
+  const absl::Status& damage() const { return is_damaged_.load(std::memory_order_acquire) ? damage_ : sound_; }
+  void ReportDamage(const absl::Status& why) const {
+    if (why.ok()) return;
+    std::call_once(reported_, [&] { damage_ = absl::DataLossError(why.message()); });
+    is_damaged_.store(true, std::memory_order_release);
+  }
+
+ private:
+  const absl::Status sound_;
+  mutable absl::Status damage_;
+  mutable std::once_flag reported_;
+  mutable std::atomic<bool> is_damaged_ = false;
 };
 
 }  // namespace fulmar::index

@@ -117,7 +117,8 @@ KvStore::Stats MemKv::GetStats() const {
   Stats stats;
   for (const auto& [key, value] : durable_) stats.disk_bytes += key.size() + value.size();
   for (const auto& [key, value] : current_) stats.memtable_bytes += key.size() + value.size();
-  stats.healthy = !full_;
+  stats.damaged = !damage().ok();
+  stats.healthy = !full_ && !stats.damaged;
   if (full_) stats.problem = "simulated index: no space left on device";
   return stats;
 }

@@ -59,20 +59,26 @@ absl::StatusOr<std::string_view> FrameScanner::Fetch(uint64_t offset, size_t siz
   return std::string_view(buffer_.get() + skip, std::min(size, buffer_size_ - skip));
 }
 
-absl::StatusOr<std::optional<ScannedFrame>> FrameScanner::Next() {
-  const uint64_t offset = OffsetOf(cursor_.position);
-  FULMAR_ASSIGN_OR_RETURN(std::string_view bytes, Fetch(offset, kFrameHeaderBytes));
+absl::StatusOr<std::optional<FrameHeader>> FrameScanner::HeaderAtCursor() {
+  FULMAR_ASSIGN_OR_RETURN(const std::string_view bytes, Fetch(OffsetOf(cursor_.position), kFrameHeaderBytes));
   const std::optional<FrameHeader> header = ParseFrameHeader(bytes);
   if (!header.has_value() || header->position != cursor_.position || header->index != cursor_.next_index ||
       header->term < cursor_.term || (cursor_.chain.has_value() && header->chain != *cursor_.chain))
     return std::nullopt;
+  return header;
+}
+
+absl::StatusOr<std::optional<ScannedFrame>> FrameScanner::Next() {
+  const uint64_t offset = OffsetOf(cursor_.position);
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<FrameHeader> header, HeaderAtCursor());
+  if (!header.has_value()) return std::nullopt;
 
   // A payload that cannot be inside the file must not make us allocate for it.
   if (!file_bytes_.has_value()) {
     FULMAR_ASSIGN_OR_RETURN(file_bytes_, file_.Size());
   }
   if (offset + kFrameHeaderBytes + header->payload_bytes > *file_bytes_) return std::nullopt;
-  FULMAR_ASSIGN_OR_RETURN(bytes, Fetch(offset, kFrameHeaderBytes + header->payload_bytes));
+  FULMAR_ASSIGN_OR_RETURN(const std::string_view bytes, Fetch(offset, kFrameHeaderBytes + header->payload_bytes));
   const std::string_view payload = bytes.substr(kFrameHeaderBytes);
   if (payload.size() != header->payload_bytes || common::Crc32c(payload) != header->payload_crc) return std::nullopt;
   if (header->kind == EntryKind::kRecords && !SplitRecords(payload, header->record_count, records_)) return std::nullopt;
@@ -86,7 +92,26 @@ absl::StatusOr<bool> FrameScanner::HasBytesAtCursor() {
   return std::any_of(bytes.begin(), bytes.end(), [](char byte) { return byte != 0; });
 }
 
+absl::StatusOr<bool> FrameScanner::SkipDamage() {
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<FrameHeader> own, HeaderAtCursor());
+  if (own.has_value()) {
+    cursor_.Pass(*own);
+    return true;
+  }
+  const auto follows = [this](const FrameHeader& header) { return header.index > cursor_.next_index && header.term >= cursor_.term; };
+  FULMAR_ASSIGN_OR_RETURN(const std::optional<FrameHeader> next, FindHeader(follows));
+  if (!next.has_value()) return false;
+  cursor_.position = next->position;
+  cursor_.next_index = next->index;
+  cursor_.chain = next->chain;
+  return true;
+}
+
 absl::StatusOr<std::optional<FrameHeader>> FrameScanner::FindProofOfDamage() {
+  return FindHeader([this](const FrameHeader& header) { return header.durable_end() > cursor_.position.value; });
+}
+
+absl::StatusOr<std::optional<FrameHeader>> FrameScanner::FindHeader(absl::FunctionRef<bool(const FrameHeader&)> wanted) {
   constexpr std::string_view kMagic = "LFRM";
   uint64_t offset = OffsetOf(cursor_.position);
   while (true) {
@@ -96,9 +121,7 @@ absl::StatusOr<std::optional<FrameHeader>> FrameScanner::FindProofOfDamage() {
     for (; at != std::string_view::npos && at + kFrameHeaderBytes <= bytes.size(); at = bytes.find(kMagic, at + 1)) {
       const std::optional<FrameHeader> header = ParseFrameHeader(bytes.substr(at));
       // A frame of the file's earlier life claims another position.
-      if (header.has_value() && OffsetOf(header->position) == offset + at &&
-          header->durable_end() > cursor_.position.value)
-        return header;
+      if (header.has_value() && OffsetOf(header->position) == offset + at && wanted(*header)) return header;
     }
     // A header that straddles two pieces is seen whole in the second.
     offset += bytes.size() - (kFrameHeaderBytes - 1);

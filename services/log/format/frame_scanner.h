@@ -62,10 +62,17 @@ class FrameScanner {
   // already known to be durable. If there is one, the cursor stands on damage; if not, on the end (perhaps torn).
   absl::StatusOr<std::optional<FrameHeader>> FindProofOfDamage();
 
+  // After Next() gave nullopt: the header at the cursor, if it is sound and fits. Then only its payload is damaged.
+  absl::StatusOr<std::optional<FrameHeader>> HeaderAtCursor();
+  // After Next() gave nullopt: moves the cursor past the damaged frame, or to the next sound header. False: none follows.
+  absl::StatusOr<bool> SkipDamage();
+
   // Whether anything but zeros lies where the next frame header would: a torn frame, or one of the file's earlier life.
   absl::StatusOr<bool> HasBytesAtCursor();
 
  private:
+  // The first sound header from the cursor on that lies at its own position, and is `wanted`.
+  absl::StatusOr<std::optional<FrameHeader>> FindHeader(absl::FunctionRef<bool(const FrameHeader&)> wanted);
   // Bytes of the file from `offset`, at most `size` of them, fewer only at its end. Valid until the next call.
   absl::StatusOr<std::string_view> Fetch(uint64_t offset, size_t size);
 

@@ -89,6 +89,9 @@ class CommittedPrefix {
         state_(state),
         committed_(std::max(state.committed, applied)) {}
 
+  // Whether other replicas have all entries up to this one, and Raft needs none of them.
+  bool MayBeRepaired(LogIndex index) const { return !alone_ && !ended_ && index <= committed_; }
+
   // True as long as all entries up to this one are.
   bool Holds(const FrameHeader& entry) {
     // A change of members that raft.state does not know yet must pass through Raft.
@@ -104,13 +107,30 @@ class CommittedPrefix {
   bool ended_ = false;
 };
 
+// The next frame, or one that is damaged and can be repaired later, without its payload. Nothing: neither lies at the cursor.
+absl::StatusOr<std::optional<ScannedFrame>> NextOrRepairable(FrameScanner& scanner, const CommittedPrefix& committed, RecoveredLog& log) {
+  while (true) {
+    FULMAR_ASSIGN_OR_RETURN(const std::optional<ScannedFrame> frame, scanner.Next());
+    if (frame.has_value() || !committed.MayBeRepaired(scanner.cursor().next_index)) return frame;
+    FULMAR_ASSIGN_OR_RETURN(const std::optional<FrameHeader> header, scanner.HeaderAtCursor());
+    if (header.has_value() && header->kind == EntryKind::kConfChange) return std::nullopt;
+    // Without its header, only a committed frame after it tells the term and the time of what is committed.
+    FrameScanner ahead = scanner;
+    FULMAR_ASSIGN_OR_RETURN(const bool goes_on, ahead.SkipDamage());
+    if (!goes_on || (!header.has_value() && !committed.MayBeRepaired(ahead.cursor().next_index))) return std::nullopt;
+    log.damaged.push_back(scanner.cursor().position);
+    FULMAR_RETURN_IF_ERROR(scanner.SkipDamage().status());
+    if (header.has_value()) return ScannedFrame{*header, {}};
+  }
+}
+
 // Walks one segment to its end. `next`: the header of the segment behind it, null for the open one.
 absl::Status ScanSegment(Files& files, const SegmentHeader* next, const AppliedPoint& applied,
                          CommittedPrefix& committed, RecoveredSegment& segment, RecoveredLog& log) {
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<File> file, files.Open(segment.path, OpenMode::kRead));
   FrameScanner scanner(*file, segment.header.base, LogCursor::AtBeginOf(segment.header));
   while (next == nullptr || scanner.cursor().position < next->base) {
-    FULMAR_ASSIGN_OR_RETURN(const std::optional<ScannedFrame> frame, scanner.Next());
+    FULMAR_ASSIGN_OR_RETURN(const std::optional<ScannedFrame> frame, NextOrRepairable(scanner, committed, log));
     if (!frame.has_value()) break;
     const FrameHeader& header = frame->header;
     if (header.index == applied.index)
@@ -297,6 +317,9 @@ absl::StatusOr<RecoveredLog> RecoverSegments(Files& files, const LogOptions& opt
                                        log.segments[i], log));
   }
   if (!log.holds_applied) return NotInLog(applied, log);
+  // Without its start, this replica could fill no other.
+  if (!log.start.has_value() && log.end.next_index.value > 1 && state.voters.size() > 1)
+    return absl::DataLossError(absl::StrCat(log.segments.front().path, " is damaged at byte ", kSegmentHeaderBytes, ": no valid first entry"));
   if (log.end.position < state.committed_end || log.end.next_index.value - 1 < state.committed.value)
     return absl::DataLossError(absl::StrCat(
         log.segments.back().path, " ends at byte ",

@@ -50,6 +50,7 @@ struct RecoveredLog {
   bool holds_applied = false;                  // the applied point was met
   std::vector<SpareFile> spares;
   uint64_t next_spare_number = 1;
+  std::vector<LogPosition> damaged;  // committed frames that were passed over, for other replicas to repair
   std::string cut;  // where a torn tail was cut ("<file> at byte <n>"); empty: the log ended cleanly
 };
 
@@ -60,7 +61,7 @@ uint64_t MinSpareBytes(const LogOptions& options);
 
 // Reads the segments of a log back: every frame from the segment of `applied` to the end is verified; older segments by
 // their headers only. Cuts a torn tail. Creates the first segment when there is none and `state` says that nothing was
-// ever committed. Blocking.
+// ever committed. In a log with other members, it passes over damaged frames that are known to be committed. Blocking.
 // Errors: DataLoss (damage, naming file and byte; a hole; an applied point that is not in the log), FailedPrecondition
 // (another shard's files, another format version), as Files.
 absl::StatusOr<RecoveredLog> RecoverSegments(common::Files& files, const LogOptions& options, const RaftState& state,

@@ -1,86 +1,74 @@
 #include "services/log/storage/scrubber.h"
 
-#include <algorithm>
-#include <optional>
+#include <cstdint>
 #include <utility>
-#include <vector>
 
-#include "services/common/base/status.h"
+#include "services/common/monitoring/log.h"
 
 namespace fulmar::log {
 namespace {
 
 constexpr int64_t kScrubStepBytes = 1 << 20;
-constexpr absl::Duration kBeforeFirstRound = absl::Minutes(1);
-constexpr absl::Duration kBeforeSecondLook = absl::Seconds(1);
 
 }  // namespace
 
-void Scrubber::Start() {
-  executor_.After(std::min(kBeforeFirstRound, options_.interval), [this] { BeginRound(); });
+void Scrubber::Add(LogPosition base) {
+  waiting_.push_back(base);
+  if (!std::exchange(is_due_, true)) env_.shard.Post(Guarded([this] { Step(); }));
 }
 
-void Scrubber::BeginRound() {
-  absl::StatusOr<std::vector<RecoveredSegment>> segments = ListSegments(files_, options_.dir);
-  if (!segments.ok()) return Doubt(segments.status());
-  looks_again_ = false;
-  if (!segments->empty()) segments->pop_back();  // still written
-  if (options_.skips) std::erase_if(*segments, [this](const RecoveredSegment& segment) { return options_.skips(segment.path); });
-  left_.assign(segments->begin(), segments->end());
-  Step();
+void Scrubber::Clear() {
+  waiting_.clear();
+  cursor_.reset();
+  found_.clear();
+  is_read_void_ = is_reading_;
+}
+
+const RecoveredSegment* Scrubber::FirstWaiting() const {
+  const RecoveredSegment* const segment = segments_.Find(waiting_.front());
+  const bool is_there = segment != nullptr && segment->header.base == waiting_.front();
+  return is_there && segment->header.first_index <= hooks_.settled() ? segment : nullptr;
 }
 
 void Scrubber::Step() {
-  if (reading_ == nullptr && left_.empty()) {
-    executor_.After(options_.interval, [this] { BeginRound(); });
-    return;
-  }
-  int64_t bytes = 0;
-  if (const absl::Status read = Read(bytes); !read.ok()) return Doubt(read);
-  executor_.After(absl::Seconds(static_cast<double>(bytes) / static_cast<double>(options_.bytes_per_second)), [this] { Step(); });
+  while (!waiting_.empty() && FirstWaiting() == nullptr) EndSegment();
+  is_due_ = is_reading_ = !waiting_.empty();
+  if (waiting_.empty()) return hooks_.on_step();
+  RunOn(
+      env_.reader,
+      [&files = env_.files, has_moved = options_.has_moved, segment = *FirstWaiting(), from = cursor_,
+       last = hooks_.settled()] {
+        const bool is_local = has_moved == nullptr || !has_moved(segment.path);
+        return CheckPart(files, segment, from, is_local ? last : LogIndex(), kScrubStepBytes);
+      },
+      [this](absl::StatusOr<CheckedPart> part) {
+        is_reading_ = false;
+        // A file that retention has removed may be another segment by now.
+        if (!std::exchange(is_read_void_, false) && FirstWaiting() != nullptr) OnRead(std::move(part));
+        env_.shard.After(pause_, Guarded([this] { Step(); }));
+        hooks_.on_step();
+      });
 }
 
-absl::Status Scrubber::Read(int64_t& bytes) {
-  if (reading_ == nullptr) {
-    FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<common::File> file, files_.Open(left_.front().path, common::OpenMode::kRead));
-    reading_ = std::make_unique<Reading>(left_.front(), std::move(file));
+void Scrubber::OnRead(absl::StatusOr<CheckedPart> part) {
+  if (!part.ok()) {
+    FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "log_unreadable",
+                     {{"shard", options_.shard_name}, {"error", part.status()}});
+    return EndSegment();
   }
-  FrameScanner& scanner = reading_->scanner;
-  const LogPosition begin = scanner.cursor().position;
-  while (scanner.cursor().position < reading_->segment.end && bytes < kScrubStepBytes) {
-    FULMAR_RETURN_IF_ERROR(NextFrame(*reading_->file, scanner).status());
-    bytes = scanner.cursor().position.value - begin.value;
-  }
-  if (scanner.cursor().position < reading_->segment.end) return absl::OkStatus();
-  reading_.reset();
-  left_.pop_front();
-  looks_again_ = false;
-  return absl::OkStatus();
+  found_.insert(found_.end(), part->found.begin(), part->found.end());
+  cursor_ = part->next;
+  if (cursor_.has_value()) return;
+  const LogPosition base = waiting_.front();
+  std::vector<Damage> found = std::move(found_);
+  EndSegment();
+  hooks_.on_checked(base, std::move(found));
 }
 
-// Retention may have removed the file and given it to a new segment, and a void tail may have been cut, all of that since the round began.
-void Scrubber::Doubt(const absl::Status& problem) {
-  reading_.reset();
-  if (!std::exchange(looks_again_, true)) {
-    executor_.After(kBeforeSecondLook, [this] { LookAgain(); });
-    return;
-  }
-  looks_again_ = false;
-  if (absl::IsDataLoss(problem)) on_damage_(problem);
-  if (!left_.empty()) left_.pop_front();
-  Step();
-}
-
-void Scrubber::LookAgain() {
-  if (left_.empty()) return BeginRound();
-  const absl::StatusOr<std::vector<RecoveredSegment>> segments = ListSegments(files_, options_.dir);
-  if (!segments.ok()) return Doubt(segments.status());
-  const auto same = [&](const RecoveredSegment& segment) { return segment.header.base == left_.front().header.base && segment.end == left_.front().end; };
-  if (std::none_of(segments->begin(), segments->end(), same)) {
-    left_.pop_front();
-    looks_again_ = false;
-  }
-  Step();
+void Scrubber::EndSegment() {
+  waiting_.pop_front();
+  cursor_.reset();
+  found_.clear();
 }
 
 }  // namespace fulmar::log

@@ -1,60 +1,68 @@
 #ifndef FULMAR_LOG_SCRUBBER_H_
 #define FULMAR_LOG_SCRUBBER_H_
 
-#include <cstdint>
+#include <algorithm>
 #include <deque>
 #include <functional>
-#include <memory>
-#include <string>
+#include <optional>
+#include <utility>
+#include <vector>
 
-#include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "services/common/files/files.h"
-#include "services/common/threads/executor.h"
-#include "services/log/format/frame_scanner.h"
-#include "services/log/storage/recovery.h"
+#include "services/log/api/replicated_log.h"
+#include "services/log/storage/owned_tasks.h"
+#include "services/log/storage/segment_repair.h"
+#include "services/log/storage/segment_table.h"
 
 namespace fulmar::log {
 
-struct ScrubberOptions {
-  std::string dir;                           // of the log
-  absl::Duration interval = absl::Hours(24);  // from the end of a round to the next; the first begins after a minute, or this if it is shorter
-  int64_t bytes_per_second = 16 << 20;
-  std::function<bool(const std::string& path)> skips = nullptr;  // segments that are not on this disk
-};
-
-// Reads the closed segments of a log from time to time and verifies every byte: what has rotted is found while other replicas have it whole.
-// Borrows: `files`, `executor`, which has stopped when this goes. Threads: everything but Start() runs on `executor`, a MiB at a time.
-class Scrubber {
+// Verifies every committed byte of the segments that it is given, one after the other.
+// Borrows: everything given. Threads: the shard's; it reads on the reader executor, a MiB at a time.
+class Scrubber : private OwnedTasks {
  public:
-  // `on_damage`: with DataLoss that names file and byte; once for each damaged segment in each round.
-  Scrubber(ScrubberOptions options, common::Files& files, common::Executor& executor, std::function<void(const absl::Status&)> on_damage)
-      : options_(std::move(options)), files_(files), executor_(executor), on_damage_(std::move(on_damage)) {}
-  void Start();
+  struct Hooks {
+    std::function<LogIndex()> settled;  // The last entry that is committed and durable.
+    // All damage of the segment with this base, which is still part of the log.
+    std::function<void(LogPosition base, std::vector<Damage>)> on_checked;
+    std::function<void()> on_step;  // idle() or reading() may have changed.
+  };
+  // It waits for `pause` after each MiB.
+  Scrubber(const LogOptions& options, const LogEnv& env, const SegmentTable& segments, absl::Duration pause,
+           Hooks hooks)
+      : OwnedTasks(env.shard),
+        options_(options),
+        env_(env),
+        segments_(segments),
+        pause_(pause),
+        hooks_(std::move(hooks)) {}
+
+  void Add(LogPosition base);
+  bool Has(LogPosition base) const { return std::ranges::contains(waiting_, base); }
+  // Gives up all segments, also the one that it has begun.
+  void Clear();
+
+  bool idle() const { return waiting_.empty(); }
+  bool reading() const { return is_reading_; }
 
  private:
-  struct Reading {
-    Reading(const RecoveredSegment& read, std::unique_ptr<common::File> opened)
-        : segment(read), file(std::move(opened)), scanner(*file, segment.header.base, LogCursor::AtBeginOf(segment.header)) {}
-    const RecoveredSegment segment;
-    const std::unique_ptr<common::File> file;
-    FrameScanner scanner;
-  };
-
-  void BeginRound();
   void Step();
-  // The frames of one step. Errors: DataLoss, as Files.
-  absl::Status Read(int64_t& bytes);
-  void Doubt(const absl::Status& problem);
-  void LookAgain();
+  void OnRead(absl::StatusOr<CheckedPart> part);
+  void EndSegment();
+  // Null: the log has removed it, or it has no committed entry.
+  const RecoveredSegment* FirstWaiting() const;
 
-  const ScrubberOptions options_;
-  common::Files& files_;
-  common::Executor& executor_;
-  const std::function<void(const absl::Status&)> on_damage_;
-  std::deque<RecoveredSegment> left_;  // of this round
-  std::unique_ptr<Reading> reading_;
-  bool looks_again_ = false;  // at what gave rise to a doubt
+  const LogOptions& options_;
+  const LogEnv env_;
+  const SegmentTable& segments_;
+  const absl::Duration pause_;
+  const Hooks hooks_;
+  std::deque<LogPosition> waiting_;
+  std::optional<LogCursor> cursor_;  // In the first of these.
+  std::vector<Damage> found_;        // Likewise.
+  bool is_due_ = false;              // A step is posted or under way.
+  bool is_reading_ = false;
+  bool is_read_void_ = false;
 };
 
 }  // namespace fulmar::log

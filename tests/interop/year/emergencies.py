@@ -15,6 +15,7 @@ from launcher import free_port
 
 from . import holidays, newcomers, sickness, steps
 from .clock import DAY, library, write_shift
+from .flipped_bits import flip_bit_in_index, flip_bit_in_log
 from .judge import LONGEST_SECONDS, Judge, Sent, misdirected
 from .remedies import number_in
 from .shortages import run_short_of_descriptors
@@ -345,6 +346,7 @@ def draw(mode, long, has_own_world, random):
     slow += [attach_wrong_volume] * (mode in ("gateway", "split"))
     slow += [fail_writes] + [set_clock_ahead] * (mode in ("peers", "replicas"))
     slow += [run_short_of_descriptors]
+    slow += [flip_bit_in_index] + [flip_bit_in_log] * (mode in ("peers", "replicas"))
     slow += sickness.draw(mode, has_own_world)
     drawn = random.sample(quick + slow, len(quick + slow))
     return drawn + [forget_group, fill_disks] * (has_own_world and mode in ("standalone", "peers"))

@@ -307,6 +307,10 @@ export const findings: Record<string, [string, string]> = {
     "请查找只建立连接而不关闭的客户端，提高该上限，或增加注册中心。",
   ],
   file_refused: ["{role} {endpoint} 无法加载文件：{detail}", "请修正该文件；在此之前，进程继续使用上一个版本。"],
+  log_damaged: [
+    "{endpoint} 的日志已损坏，且尚无完好的副本：{detail}",
+    "请启动该日志的所有其他副本，它会自行修复。如果没有其他副本，或它们在同一位置也已损坏，请参阅 docs/repair.md 中的 “A failing disk”。",
+  ],
   object_storage_fails: [
     "{endpoint} 访问对象存储失败：{detail}",
     "请检查对象存储和凭证；在此之前，磁盘占用会持续增长，存储桶中也不会有新消息。",
