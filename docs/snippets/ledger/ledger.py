@@ -5,7 +5,8 @@ import uuid
 import grpc
 from fulmar.ledger.v1 import ledger_pb2 as pb, ledger_pb2_grpc
 
-ledger = ledger_pb2_grpc.LedgerServiceStub(grpc.insecure_channel("127.0.0.1:8081"))
+channel = grpc.insecure_channel("127.0.0.1:8081")
+ledger = ledger_pb2_grpc.LedgerServiceStub(channel)
 
 begun = ledger.Begin(pb.BeginRequest(group="booking", key="order-1-python", holder=str(uuid.uuid4())))
 if begun.outcome == pb.BeginResponse.STARTED:

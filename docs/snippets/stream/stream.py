@@ -11,7 +11,8 @@ from apache.rocketmq.v2 import definition_pb2 as v2
 from fulmar.stream.v1 import stream_pb2 as pb
 from fulmar.stream.v1 import stream_pb2_grpc
 
-stub = stream_pb2_grpc.StreamServiceStub(grpc.insecure_channel("127.0.0.1:8081"))
+channel = grpc.insecure_channel("127.0.0.1:8081")
+stub = stream_pb2_grpc.StreamServiceStub(channel)
 METADATA = [("x-mq-client-id", f"example-{uuid.uuid4()}")]
 TOPIC = "orders-python"
 

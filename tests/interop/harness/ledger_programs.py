@@ -21,12 +21,18 @@ def run(command, seconds=300, **options):
     return done.stdout
 
 
-def copy(name, home, endpoint):
-    """The program as it is printed, but for the address."""
-    text = (SNIPPETS / name).read_text()
-    check("127.0.0.1:8081" in text, f"{name} has another address now")
-    (home / name).write_text(text.replace("127.0.0.1:8081", endpoint))
-    return home / name
+class Plain:
+    """How a program reaches a server without users: as it is printed, but for the address."""
+
+    def __init__(self, endpoint):
+        self.endpoint, self.environment = endpoint, {}
+
+    def copy(self, program, home):
+        """Returns the program's files."""
+        text = program.read_text()
+        check("127.0.0.1:8081" in text, f"{program.name} has another address now")
+        (home / program.name).write_text(text.replace("127.0.0.1:8081", self.endpoint))
+        return [home / program.name]
 
 
 def python_code(language, home):
@@ -35,11 +41,11 @@ def python_code(language, home):
     return {**os.environ, "HOME": str(home), "PYTHONPATH": str(home)}
 
 
-def run_python(language, home, endpoint):
-    return run([language.run_file[0], copy("ledger.py", home, endpoint)], env=python_code(language, home), cwd=home)
+def run_python(language, home, way):
+    return run([language.run_file[0], *way.copy(SNIPPETS / "ledger.py", home)], env=python_code(language, home) | way.environment, cwd=home)
 
 
-def run_go(language, home, endpoint):
+def run_go(language, home, way):
     environment = {**os.environ, **language.environment, "GOFLAGS": "-mod=readonly", "GOBIN": str(TOOLS)}
     go = language.run_file[0]
     # The agent's modules hold all that is needed but one plugin.
@@ -51,10 +57,10 @@ def run_go(language, home, endpoint):
     mapped = f"M{PROTO}=example/ledgerpb"
     run(["protoc", "-I", REPOSITORY / "protos", "--go_out=.", "--go-grpc_out=.", f"--go_opt={mapped}", f"--go-grpc_opt={mapped}", "--go_opt=module=example",
          "--go-grpc_opt=module=example", PROTO], cwd=home, env=environment | {"PATH": f"{TOOLS}:{environment['PATH']}"})
-    return run([go, "run", copy("ledger.go", home, endpoint)], env=environment, cwd=home)
+    return run([go, "run", *way.copy(SNIPPETS / "ledger.go", home)], env=environment | way.environment, cwd=home)
 
 
-def run_java(language, home, endpoint):
+def run_java(language, home, way):
     jars = language.run_file[-1]  # "folder/*"
     stub = next(pathlib.Path(jars).parent.glob("grpc-stub-*.jar")).stem
     version = stub.removeprefix("grpc-stub-")
@@ -66,9 +72,17 @@ def run_java(language, home, endpoint):
     generated = home / "gen"
     generated.mkdir()
     run(["protoc", "-I", REPOSITORY / "protos", f"--plugin=protoc-gen-grpc-java={plugin}", f"--java_out={generated}", f"--grpc-java_out={generated}", PROTO])
-    program = copy("Ledger.java", home, endpoint)
+    [program] = way.copy(SNIPPETS / "Ledger.java", home)
     run([shutil.which("javac"), "-nowarn", "-d", home / "classes", "-cp", jars, program, *generated.rglob("*.java")])
-    return run([*language.run_file[:-1], f"{home / 'classes'}:{jars}", "Ledger"], cwd=home)
+    return run([*language.run_file[:-1], f"{home / 'classes'}:{jars}", "Ledger"], env=os.environ | way.environment, cwd=home)
 
 
 PROGRAMS = {"python": run_python, "go": run_go, "java": run_java}
+
+
+def check_program(c, way):
+    home = c.cluster.directory / f"ledger-{c.lang}"
+    home.mkdir()
+    TOOLS.mkdir(parents=True, exist_ok=True)
+    output = PROGRAMS[c.lang](c.pool.languages[c.lang], home, way)
+    check("started with token" in output and "COMPLETED booked" in output, f"it printed {output!r}")

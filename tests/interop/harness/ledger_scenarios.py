@@ -141,8 +141,4 @@ def ledger_alone_does_not_promise_it(c):
 @scenario(languages=ledger_programs.PROGRAMS, alone=True)
 def documented_ledger_program_runs(c):
     """The ledger's program in docs/snippets begins, completes, and is told that it is done, as it is printed."""
-    home = c.cluster.directory / f"ledger-{c.lang}"
-    home.mkdir()
-    ledger_programs.TOOLS.mkdir(parents=True, exist_ok=True)
-    output = ledger_programs.PROGRAMS[c.lang](c.pool.languages[c.lang], home, c.cluster.endpoint)
-    check("started with token" in output and "COMPLETED booked" in output, f"it printed {output!r}")
+    ledger_programs.check_program(c, ledger_programs.Plain(c.cluster.endpoint))

@@ -11,7 +11,9 @@ import subprocess
 
 import cpp_agent
 import launcher
+import ledger_programs
 import server
+import stream_scenarios
 from context import SECONDS, check, wait_until
 from install import GO_FLAGS, SHORT_LIVED_JVM
 from report import ROOT, Skip
@@ -27,6 +29,13 @@ SECTIONS = {
     "java-classic": "Classic Java",
     "java-classic-4": "Classic Java",
     "spring": "Spring",
+}
+SNIPPETS = {
+    "Java": "Hello.java",
+    "Go": "hello.go",
+    "Node.js": "hello.js",
+    "Python": "hello.py",
+    "Python with channels": "answer.py",
 }
 OVER_HTTP = {"curl": "curl", "PHP": "php", "Ruby": "ruby"}  # the section, and the program that it needs
 GREETING = r"(received|working on) (b')?hello from"
@@ -103,7 +112,7 @@ def files_of(section):
             plain, signed = ((DOCS / "snippets/cpp" / name).read_text() for name in ("hello.cc", "hello_tls.cc"))
             check(changed(plain, shown("diff")) == signed, "the page's changes do not give hello_tls.cc")
             return {}
-    name = {"Java": "Hello.java", "Go": "hello.go", "Node.js": "hello.js", "Python": "hello.py"}[section]
+    name = SNIPPETS[section]
     return {name: changed((DOCS / "snippets" / name).read_text(), shown("diff"))}
 
 
@@ -207,3 +216,38 @@ def documented_http_programs_sign_in_over_tls(c):
     check_authority(c, sections_over_http())
     for section in sections_over_http():
         run(c, section, GREETING)
+
+
+@scenario({"python"}, **SECURE)
+def documented_channel_program_signs_in_over_tls(c):
+    """The answer of docs/channels.md arrives with the changes that the page shows."""
+    c.cluster.control("topic", "create", "answers", "--type", "lite")
+    c.cluster.control("group", "create", "frontends", "--channels", "exclusive")
+    run(c, "Python with channels", "Fulmars spend most of their lives far out at sea")
+
+
+class Signed:
+    """How a program with generated stubs reaches a secure server: with the page's changes for its language."""
+
+    def __init__(self, c):
+        self.cluster, self.section = c.cluster, f"{c.lang.title()} stubs"
+        secret = (c.cluster.folder / "app.secret").read_text().strip()
+        self.environment = {"FULMAR_ACCESS_KEY": "app", "FULMAR_SECRET": secret}
+
+    def copy(self, program, home):
+        [diff] = blocks("signing-in.md", self.section, "diff")
+        files = {program.name: changed(program.read_text(), diff).replace(":8081", f":{self.cluster.port}")}
+        if program.suffix == ".go":
+            [files["connect.go"]] = blocks("signing-in.md", self.section, "go")
+        for name, text in files.items():
+            (home / name).write_text(text)
+        shutil.copy(self.cluster.folder / "ca.crt", home)
+        return [home / name for name in files]
+
+
+@scenario(ledger_programs.PROGRAMS, **SECURE)
+def documented_stub_programs_sign_in_over_tls(c):
+    """The programs of the ledger and of the stream API do their work as the application's user."""
+    ledger_programs.check_program(c, Signed(c))
+    if c.lang in stream_scenarios.PROGRAMS:
+        stream_scenarios.check_program(c, Signed(c))

@@ -3,20 +3,14 @@
 import os
 
 from context import check
-from ledger_programs import GO_PLUGIN, REPOSITORY, TOOLS, run
+from ledger_programs import GO_PLUGIN, REPOSITORY, TOOLS, Plain, run
 from scenario import scenario
 
 PROTOS = ("fulmar/stream/v1/stream.proto", "apache/rocketmq/v2/definition.proto")
+SNIPPETS = REPOSITORY / "docs" / "snippets" / "stream"
 
 
-def copy(name, home, endpoint):
-    text = (REPOSITORY / "docs" / "snippets" / "stream" / name).read_text()
-    check("127.0.0.1:8081" in text, f"{name} has another address now")
-    (home / name).write_text(text.replace("127.0.0.1:8081", endpoint))
-    return home / name
-
-
-def run_python(language, home, endpoint):
+def run_python(language, home, way):
     python = language.run_file[0]
     run(
         [
@@ -31,10 +25,10 @@ def run_python(language, home, endpoint):
         ],
         cwd=home,
     )
-    return run([python, copy("stream.py", home, endpoint)], cwd=home)
+    return run([python, *way.copy(SNIPPETS / "stream.py", home)], env=os.environ | way.environment, cwd=home)
 
 
-def run_go(language, home, endpoint):
+def run_go(language, home, way):
     go, environment = (
         language.run_file[0],
         {**os.environ, **language.environment, "GOFLAGS": "-mod=readonly", "GOBIN": str(TOOLS)},
@@ -54,18 +48,22 @@ def run_go(language, home, endpoint):
         env=environment,
         cwd=home,
     )
-    return run([go, "run", copy("stream.go", home, endpoint)], env=environment, cwd=home)
+    return run([go, "run", *way.copy(SNIPPETS / "stream.go", home)], env=environment | way.environment, cwd=home)
 
 
 PROGRAMS = {"python": run_python, "go": run_go}
 
 
-@scenario(languages=PROGRAMS, alone=True)
-def documented_stream_program_runs(c):
-    """The stream API's program in docs/snippets publishes, consumes and acknowledges, as it is printed."""
+def check_program(c, way):
     home = c.cluster.directory / f"stream-{c.lang}"
     home.mkdir()
     wanted = [f"received order {n}" for n in range(6)] + [f"stored batch {n}" for n in range(3)]
     for _ in range(2):  # the second run would get what the first has not acknowledged
-        output = PROGRAMS[c.lang](c.pool.languages[c.lang], home, c.cluster.endpoint)
+        output = PROGRAMS[c.lang](c.pool.languages[c.lang], home, way)
         check(sorted(output.splitlines()) == wanted, f"it printed {output!r}")
+
+
+@scenario(languages=PROGRAMS, alone=True)
+def documented_stream_program_runs(c):
+    """The stream API's program in docs/snippets publishes, consumes and acknowledges, as it is printed."""
+    check_program(c, Plain(c.cluster.endpoint))
