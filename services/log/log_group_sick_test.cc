@@ -190,6 +190,24 @@ TEST_F(LogGroupSickTest, AnHourOfFullLoadOnEqualMachinesChangesNoLeader) {
   ExpectSameLeader();
 }
 
+// Method: the leader's disk is fast, but its shard gets a turn only every 300 ms.
+TEST_F(LogGroupSickTest, ABusyLeaderDoesNotBlameItsDisk) {
+  Begin();
+  Node(first).write_time = Between(2, 2);
+  auto& shard = static_cast<sim::SimExecutor&>(Node(first).shard());
+
+  for (int turn = 0; turn < 200; ++turn) {
+    Node(first).Append(BodyOf(turn));
+    scheduler.RunFor(absl::Milliseconds(1));
+    shard.Pause();
+    scheduler.RunFor(absl::Milliseconds(300));
+    shard.Resume();
+    ASSERT_EQ(AilmentSeenBy(Node(first), first), Ailment::kNone) << turn;
+  }
+
+  ExpectSameLeader();
+}
+
 TEST_F(LogGroupSickTest, ASlownessThatComesWithLeadingDoesNotSendTheLeadershipRoundForEver) {
   common::SetLogLevel(common::LogLevel::kError);
   Begin();
@@ -233,16 +251,18 @@ TEST_F(LogGroupSickTest, ALeaderWhoseLargeMessagesGetLostMakesWayForAnElection) 
 TEST_F(LogGroupSickTest, NobodyIsBlamedWhenAllLoseTheGatewaysAndFindThemAgain) {
   Begin();
 
-  for (const uint64_t id : {first, second, second % 3 + 1}) {
-    Set(id, Symptom::kUnreached);
-    Write(absl::Seconds(1));
+  // The leader is the first to notice the loss, and the last to notice the return.
+  for (const int seconds : {1, 2, 3, 30}) {
+    for (const uint64_t id : {first, second, second % 3 + 1}) {
+      Set(id, Symptom::kUnreached);
+      if (id == first) Write(absl::Seconds(1));
+    }
+    Write(absl::Seconds(seconds));
+    for (const uint64_t id : {second, second % 3 + 1}) Set(id, Symptom::kUnreached, false);
+    Write(absl::Milliseconds(1500));
+    Set(first, Symptom::kUnreached, false);
+    Write(absl::Seconds(10));
   }
-  Write(absl::Seconds(30));
-  for (const uint64_t id : {second, second % 3 + 1, first}) {
-    Set(id, Symptom::kUnreached, false);
-    Write(absl::Seconds(2));
-  }
-  Write(absl::Seconds(10));
 
   ExpectSameLeader();
 }

@@ -450,9 +450,10 @@ void LogImpl::StartNextJob() {
 
 void LogImpl::GiveToWriter(Job job) {
   job_under_way_ = true;
-  own_vitals_.OnWriteBegin(env_.clock.Steady());
-  if (writer_->CanWriteAsync(job.write)) return WriteAsync(std::make_unique<Job>(std::move(job)));
-  env_.writer.Post([writer = writer_, &shard = env_.shard, &clock = env_.clock, job = std::move(job),
+  own_vitals_.timer()->Start();
+  // An asynchronous write also looks slow if the loop that hears of its end is busy. Only the writer times the disk alone.
+  if (!own_vitals_.HadSlowWrite() && writer_->CanWriteAsync(job.write)) return WriteAsync(std::make_unique<Job>(std::move(job)));
+  env_.writer.Post([writer = writer_, &shard = env_.shard, timer = own_vitals_.timer(), job = std::move(job),
                     written = Guarded([this, truncations = job.truncations](LogIndex last) {
                       if (truncations == truncations_) OnWritten(last);
                     }),
@@ -464,7 +465,7 @@ void LogImpl::GiveToWriter(Job job) {
       if (job.early) shard.Post([written = std::move(written), last = job.last_index]() mutable { written(last); });
       status = writer->Sync();
     }
-    job.ended = clock.Steady();
+    timer->Stop();
     shard.Post([done = std::move(done), job = std::move(job), status = std::move(status)]() mutable {
       done(std::move(job), std::move(status));
     });
@@ -473,10 +474,10 @@ void LogImpl::GiveToWriter(Job job) {
 
 void LogImpl::WriteAsync(std::unique_ptr<Job> job) {
   const WriteJob& write = job->write;
-  writer_->WriteAsync(write, [writer = writer_, &shard = env_.shard, &clock = env_.clock, job = std::move(job), done = Guarded([this](Job job, absl::Status status) {
+  writer_->WriteAsync(write, [writer = writer_, &shard = env_.shard, timer = own_vitals_.timer(), job = std::move(job), done = Guarded([this](Job job, absl::Status status) {
                                 OnJobDone(std::move(job), std::move(status));
                               })](absl::Status status) mutable {
-    job->ended = clock.Steady();
+    timer->Stop();
     shard.Post([done = std::move(done), job = std::move(job), status = std::move(status)]() mutable { done(std::move(*job), std::move(status)); });
   });
 }
@@ -495,7 +496,7 @@ void LogImpl::AnswerEarly(LogIndex last) {
 }
 
 void LogImpl::OnJobDone(Job job, absl::Status status) {
-  own_vitals_.OnWriteEnd(job.ended);
+  own_vitals_.OnWriteEnd();
   if (!stopping_) space_.OnWriteEnded(status);
   if (IsFullOrShort(status) && !stopping_) {
     // Nothing was promised yet; the same job again when its cause may have ended.
@@ -566,7 +567,7 @@ void LogImpl::Tick() {
   if (has_peers_ && !stopped_) {
     own_vitals_.SetDamaged(repairer_.IsStuck());
     own_vitals_.SetShort(!space_.shortage().ok());
-    own_vitals_.Tick(env_.clock.Steady());
+    own_vitals_.Tick();
     HandOverIfAiling();
     RenewLease();
     FollowBegin();

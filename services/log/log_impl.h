@@ -93,7 +93,6 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
     LogIndex last_index;
     bool early = false;         // holds records that are answered after the write
     uint64_t truncations = 0;   // of the log before this was laid out
-    absl::Duration ended = {};  // steady time at which the disk had finished it
   };
   // A payload from the leader, until its entry is laid out.
   struct Incoming {
@@ -258,7 +257,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   Repairer repairer_{options_, env_, {segments_, state_, writer_, cold_}, {.settled = [this] { return LastSettled(); }, .on_change = [this] { SchedulePump(); }}};
   ReplicaFormats formats_;
   StalledPeers stalled_;
-  OwnVitals own_vitals_{options_};
+  OwnVitals own_vitals_{options_, env_.clock};
   absl::btree_map<uint64_t, Vitals> others_vitals_;  // by replica, as they said last
   HandoverPace handover_pace_;
   uint32_t silent_ticks_ = 0;                    // for so long it sends nothing, so that the others elect one of themselves

@@ -566,21 +566,23 @@ void LogImpl::HandOverIfAiling() {
   const ReplicaGroup group = Replicas();
   const Ailment ailment = AilmentToFlee(group);
   if (ailment == Ailment::kNone) return;
+  const auto make_way = [&] {
+    insist_at_.reset();
+    // Raft lets only a replica that has every entry take over, and a bad network may never bring it the last ones.
+    const bool is_behind = std::ranges::find(group.replicas, group.successor, &ReplicaState::id)->matched < last_index_;
+    if (ailment == Ailment::kNetwork && is_behind) silent_ticks_ = kSilenceForElection * options_.election_ticks;
+    else if (!core_->Status().hands_over) TransferLeader(group.successor).IgnoreError();
+  };
   const absl::Duration now = env_.clock.Steady();
   if (handover_pace_.Allows(now)) {
     handover_pace_.OnAttempt(now);
     FULMAR_LOG(kWarn, "leader_hands_over", {{"shard", options_.shard_name}, {"ailment", NameOf(ailment)}, {"to", group.successor}});
-    // With these, the state machine may be unable to save anything, and clients are waiting.
-    const bool is_urgent = ailment == Ailment::kNetwork || ailment == Ailment::kSlowDisk || ailment == Ailment::kShortage;
-    const absl::Duration patience = is_urgent ? options_.election_ticks * options_.tick_interval : absl::InfiniteDuration();
-    insist_at_ = machine_.PrepareHandover(group.successor) ? now + patience : now;
+    if (!machine_.PrepareHandover(group.successor)) return make_way();
+    insist_at_ = now + options_.election_ticks * options_.tick_interval;
   }
-  if (now < insist_at_.value_or(absl::InfiniteDuration())) return;
-  insist_at_.reset();
-  // Raft lets only a replica that has every entry take over, and a bad network may never bring it the last ones.
-  const bool is_behind = std::ranges::find(group.replicas, group.successor, &ReplicaState::id)->matched < last_index_;
-  if (ailment == Ailment::kNetwork && is_behind) silent_ticks_ = kSilenceForElection * options_.election_ticks;
-  else if (!core_->Status().hands_over) TransferLeader(group.successor).IgnoreError();
+  // With these, the state machine may be unable to save anything, and clients are waiting.
+  const bool is_urgent = ailment == Ailment::kNetwork || ailment == Ailment::kSlowDisk || ailment == Ailment::kShortage;
+  if (is_urgent && now >= insist_at_.value_or(absl::InfiniteDuration())) make_way();
 }
 
 // A leader that stops lets another one take over first, so that nobody waits for an election. True: not done yet.

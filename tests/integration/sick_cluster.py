@@ -95,8 +95,8 @@ class SickCluster:
 
     def logs(self) -> dict[str, Any]:
         """What `fulmarctl shard list` says of each log that answers, by its name."""
-        done = self.last.run_ctl("--output", "json", "shard", "list")
-        return {log["shard"]: log for log in json.loads(done.stdout or "[]")}
+        answers = [self.last.run_ctl("--output", "json", "shard", "list", log).stdout for log in LOGS.values()]
+        return {log["shard"]: log for answer in answers for log in json.loads(answer or "[]")}
 
     def terms(self) -> dict[str, int]:
         return {name: log["term"] for name, log in self.logs().items()}

@@ -7,10 +7,11 @@
 namespace fulmar::log {
 namespace {
 
-// A replica does clearly better than another if it needs less than this part of the time.
+// A disk is clearly faster than another if it needs less than this part of the time.
 constexpr int kClearly = 4;
-// Replicas notice a dead gateway up to a second or so apart.
-constexpr absl::Duration kLongUnreached = absl::Seconds(3);
+// Replicas notice the loss of the same gateways up to 2 s apart, and their return too. That must not make one look
+// worse.
+constexpr absl::Duration kLongUnreached = absl::Milliseconds(4500);
 constexpr absl::Duration kFirstPause = absl::Seconds(5), kLongestPause = absl::Minutes(10);
 
 bool HasRoom(const ReplicaState& replica, uint64_t bytes) {
@@ -26,7 +27,7 @@ Ailment AilmentOf(const ReplicaState& judged, const ReplicaGroup& group, uint64_
   // Every commit waits for a majority of the disks, so one better disk would not help.
   const std::ptrdiff_t majority = std::ranges::count_if(group.replicas, &ReplicaState::voter) / 2 + 1;
   const Vitals& vitals = judged.vitals;
-  const auto reaches = [&](const ReplicaState& other) { return kClearly * other.vitals.unreached < vitals.unreached; };
+  const auto reaches = [](const ReplicaState& other) { return other.vitals.unreached == absl::ZeroDuration(); };
   const auto is_fast = [&](const ReplicaState& other) {
     return !other.disk.full && kClearly * other.vitals.write_time < vitals.write_time;
   };

@@ -17,11 +17,13 @@ constexpr absl::Duration kLongestUnreached = absl::Seconds(8);
 
 }  // namespace
 
-void OwnVitals::OnWriteEnd(absl::Duration at) {
-  last_took_ = at - std::exchange(write_began_, std::nullopt).value_or(at);
+void OwnVitals::OnWriteEnd() {
+  last_took_ = timer_->took();
   // It rises at once and falls slowly, so a disk with random delays does not look fast after one lucky write.
   slowest_ = std::min(std::max(*last_took_, (3 * slowest_ + *last_took_) / 4), kLongestRemembered);
 }
+
+bool OwnVitals::HadSlowWrite() const { return slowest_ >= kSlowWrite; }
 
 void OwnVitals::Set(Symptom symptom, bool is_present) {
   switch (symptom) {
@@ -34,8 +36,8 @@ void OwnVitals::Set(Symptom symptom, bool is_present) {
   }
 }
 
-void OwnVitals::Tick(absl::Duration now) {
-  const absl::Duration under_way = now - write_began_.value_or(now);
+void OwnVitals::Tick() {
+  const absl::Duration under_way = timer_->UnderWay();
   const std::optional<absl::Duration> ended = std::exchange(last_took_, std::nullopt);
   vitals_.write_time = std::max(slowest_, under_way);
 
