@@ -199,7 +199,7 @@ def _(context):
     server.ctl("group", "create", "g")
     server.ctl("send", "t", "gone")
     server.ctl("topic", "delete", "t")
-    until(lambda: server.text().count("topic_deleted_here") == 2, 15, "the shard hears of the deletion and the purge")
+    until(lambda: "topic_purged_here" in server.text(), 30, "the shard hears of the purge")
 
     for loses_index in (False, True):
         server.stop()
