@@ -142,6 +142,8 @@ void Cluster::Storm(absl::Duration length) {
     Strike();
     if (Below(20) == 0) SickenForAWhile();
     if (Below(15) == 0) RunShort();
+    if (Below(6) == 0) FlipBitInRecord();
+    if (Below(12) == 0) DamageAnIndex();
     if (Below(25) == 0) AttachForeignFolder();
     if (Below(10) == 0) MoveMachine();
     // The snapshots are those of the first replicas.
@@ -363,7 +365,7 @@ void Cluster::SetBackInStorm() {
   }
 }
 
-// In a closed segment of one broker. Whoever runs it hears of it (log::Scrubber), and another machine takes its place, sooner or later.
+// In a closed segment of one broker. It may keep the process from starting, so another machine takes its place, sooner or later.
 void Cluster::FlipBit() {
   if (damaged_ != 0) return ReplaceMember();
   Machine& machine = *world_.Find(brokers_[Below(brokers_.size())]);
@@ -579,6 +581,7 @@ bool Cluster::CalmDown() {
     if (damaged_ != 0) ReplaceMember();
     return damaged_ == 0;
   });
+  AwaitRepairs();
   AwaitCalm("the topic of the message groups was moved", absl::Seconds(30), [this] { return moved_ || !moving_; });
   AwaitCalm("every send is answered", absl::Seconds(60), [this] {
     return std::all_of(producers_.begin(), producers_.end(), [](const auto& producer) { return producer->idle(); });

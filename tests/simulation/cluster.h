@@ -43,6 +43,8 @@ class Cluster {
   void RestartOnFullDisks();
   // Likewise. The leader of the first shard, or of the offset service, gets a slow disk or a bad network.
   void OutlastSickLeader(bool of_offsets, log::Ailment ailment);
+  // Likewise. All replicas of the first shard get flipped bits in their logs at once, and then three leaders in their indexes.
+  void OutlastFlippedBits();
   // Answers whether all went well; problems() says what did not.
   bool CalmDown();
 
@@ -73,6 +75,10 @@ class Cluster {
   void GoOnReplacingOffset();
   void AwaitMachines();
   void FlipBit();
+  void FlipBitInRecord();
+  void DamageIndexOf(Machine& machine);
+  void DamageAnIndex();
+  void AwaitRepairs();
   void RunWatched(absl::Duration time);
   void FreezeInElection();
   void FillDisks();

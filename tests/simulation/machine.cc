@@ -28,6 +28,10 @@ namespace {
 // Heartbeats are most of what happens in an hour: where everything takes its time, elections do, too.
 absl::Duration TickOf(const World& world) { return absl::Milliseconds(world.pace > 1 ? 500 : 100); }
 
+absl::Status FaultOf(const log::LogStats& log, const index::KvStore& kv) {
+  return !log.fault.ok() ? log.fault : log.beyond_repair ? log.damage : kv.damage();
+}
+
 // One row of a hundred is forgotten.
 class LossyImport final : public index::KvStore::Import {
  public:
@@ -85,6 +89,7 @@ void Machine::Transport::Send(log::ReplicaMessage message) {
 
 absl::Status Machine::Start() {
   FULMAR_CHECK(!running());
+  if (!kv->damage().ok()) kv = std::make_unique<SimIndex>(world_.mistakes);
   threads_ = std::make_unique<Threads>(world_.scheduler, files, write_time);
   if (lists.has_value()) finder_ = std::make_unique<Finder>(world_, *this, threads_->link);
   absl::Status opened = Open();
@@ -142,6 +147,7 @@ OffsetMachine::OffsetMachine(World& world, uint64_t id, std::vector<uint64_t> vo
   options_.log.segment_bytes = 64 << 10;
   options_.log.cache_bytes = 32 << 10;
   options_.log.tick_interval = TickOf(world);
+  options_.log.scrub_interval = world.pace * absl::Seconds(5);
 }
 
 absl::Status OffsetMachine::Open() {
@@ -161,7 +167,7 @@ Machine::Report OffsetMachine::Ask() {
   std::optional<offset::OffsetStatus> status;
   core_->GetStatus([&](offset::OffsetStatus answer) { status = std::move(answer); });
   FULMAR_CHECK(world_.scheduler.RunUntil([&] { return status.has_value(); }, absl::Seconds(1)));
-  return {status->serving, status->log.term, status->log.fault, index::ReadApplied(*kv), core_->format_version()};
+  return {status->serving, status->log.term, FaultOf(status->log, *kv), index::ReadApplied(*kv), core_->format_version()};
 }
 
 void OffsetMachine::AskLog(KnowLog known) {
@@ -244,6 +250,7 @@ BrokerMachine::BrokerMachine(World& world, uint64_t id, std::string shard, std::
   options.log.cache_bytes = 32 << 10;
   options.log.max_message_bytes = 32 << 10;
   options.log.tick_interval = TickOf(world);
+  options.log.scrub_interval = world.pace * absl::Seconds(5);
   options.min_invisible = absl::Milliseconds(100);
   options.index_flush_interval = absl::Milliseconds(500);
   options.start_grace = absl::Seconds(1);
@@ -304,7 +311,7 @@ Machine::Report BrokerMachine::Ask() {
   std::optional<broker::ShardStatus> status;
   shard_->Status([&](absl::StatusOr<broker::ShardStatus> answer) { status = *std::move(answer); });
   FULMAR_CHECK(world_.scheduler.RunUntil([&] { return status.has_value(); }, absl::Seconds(1)));
-  return {status->serving, status->log.term, status->log.fault, index::ReadApplied(*kv), status->format_version};
+  return {status->serving, status->log.term, FaultOf(status->log, *kv), index::ReadApplied(*kv), status->format_version};
 }
 
 }  // namespace fulmar::simulation

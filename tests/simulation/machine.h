@@ -94,8 +94,13 @@ class SimIndex final : public index::MemKv {
   explicit SimIndex(const Mistakes& mistakes) : mistakes_(mistakes) {}
   Stats GetStats() const override { return {.healthy = true}; }
   std::unique_ptr<Import> BeginImport() override;
+  std::optional<std::string> Get(std::string_view key) const override;
+  std::unique_ptr<Iterator> Scan(std::string_view begin, std::string_view end) const override;
+
+  std::string unreadable;  // reads of keys with this prefix fail; empty: none does
 
  private:
+  bool Fails(std::string_view begin, std::string_view end) const;
   const Mistakes& mistakes_;
 };
 
@@ -123,7 +128,7 @@ class Machine {
   struct Report {
     bool serving = false;
     Term term;
-    absl::Status fault;
+    absl::Status fault;  // or other damage after which the process has to start again
     log::AppliedPoint applied;
     uint32_t format_version = kFirstFormatVersion;
   };

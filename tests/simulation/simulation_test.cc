@@ -82,6 +82,21 @@ TEST(SimulationTest, AClusterServesAfterARestartOnFullDisks) {
   ExpectToSurvive([](Cluster& cluster, uint64_t) { cluster.RestartOnFullDisks(); });
 }
 
+// Goal: no message is lost or late for good, and nobody has to replace a machine.
+TEST(SimulationTest, FlippedBitsAreRepairedWithoutAnOperator) {
+  ExpectToSurvive([](Cluster& cluster, uint64_t) { cluster.OutlastFlippedBits(); });
+}
+
+TEST(SimulationTest, DamageThatStaysIsFound) {
+  Cluster cluster(sim::TestSeed());
+  for (BrokerMachine* broker : cluster.Brokers()) broker->options.log.scrub_interval = absl::ZeroDuration();
+  cluster.Start();
+
+  cluster.OutlastFlippedBits();
+
+  EXPECT_TRUE(absl::StrContains(absl::StrJoin(cluster.problems(), "\n"), "all damage is repaired"));
+}
+
 // Goal: within 15 s, sends have 80 % of their rate again, and the next leader names the sick replica and no other.
 TEST(SimulationTest, ASickLeaderHandsOver) {
   ExpectToSurvive([](Cluster& cluster, uint64_t seed) {
