@@ -59,6 +59,15 @@ bool HasKeys(const Credentials& found) { return !found.access_key.empty() && !fo
 
 }  // namespace
 
+absl::StatusOr<std::string> ContainerAgentUrl(const Variables& variable) {
+  const std::string path = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
+  if (path.empty()) return variable("AWS_CONTAINER_CREDENTIALS_FULL_URI");
+  // Anything else would change the host.
+  if (!path.starts_with('/'))
+    return absl::InvalidArgumentError("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI must begin with /");
+  return "http://169.254.170.2" + path;
+}
+
 absl::StatusOr<Credentials> FindCredentials(const Variables& variable, common::Files& files) {
   Credentials found{variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"), variable("AWS_SESSION_TOKEN")};
   if (HasKeys(found)) return found;
@@ -71,17 +80,18 @@ absl::StatusOr<Credentials> FindCredentials(const Variables& variable, common::F
     found = {values["aws_access_key_id"], values["aws_secret_access_key"], values["aws_session_token"]};
     if (HasKeys(found)) return found;
   }
-  // An operator has set this one on purpose, and EKS sets the others by itself.
-  if (const std::string url = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT"); !url.empty())
-    return AskInstanceMetadata({url, variable("AWS_CA_BUNDLE")});
+  // An operator has set this one on purpose, and EKS and ECS set the others by themselves.
+  const std::string metadata = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+  if (!metadata.empty() && !IsTrue(variable, "AWS_EC2_METADATA_DISABLED"))
+    return AskInstanceMetadata({metadata, variable("AWS_CA_BUNDLE")});
   if (!variable("AWS_WEB_IDENTITY_TOKEN_FILE").empty()) return OfWebIdentity(variable, files);
-  if (const std::string url = variable("AWS_CONTAINER_CREDENTIALS_FULL_URI"); !url.empty())
-    return OfContainer(url, variable, files);
+  FULMAR_ASSIGN_OR_RETURN(const std::string agent, ContainerAgentUrl(variable));
+  if (!agent.empty()) return OfContainer(agent, variable, files);
   return absl::FailedPreconditionError(
       absl::StrCat("no credentials for s3://: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile '",
                    profile, "' in ", path,
-                   ", or one of AWS_EC2_METADATA_SERVICE_ENDPOINT, AWS_WEB_IDENTITY_TOKEN_FILE and "
-                   "AWS_CONTAINER_CREDENTIALS_FULL_URI"));
+                   ", or one of AWS_EC2_METADATA_SERVICE_ENDPOINT, AWS_WEB_IDENTITY_TOKEN_FILE, "
+                   "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI and AWS_CONTAINER_CREDENTIALS_FULL_URI"));
 }
 
 absl::StatusOr<Credentials> CredentialCache::Get(absl::Time now) {

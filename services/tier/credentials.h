@@ -12,8 +12,11 @@
 namespace fulmar::tier {
 
 // From the first source that the environment names; docs/storage.md lists them. It tries no service that is not named.
-// Errors: FailedPrecondition (none is named; says how), Unavailable (of a service), as Files.
+// Errors: FailedPrecondition (none is named; says how), InvalidArgument, Unavailable (of a service), as Files.
 absl::StatusOr<Credentials> FindCredentials(const Variables& variable, common::Files& files);
+
+// Where the agent of ECS or EKS hands out a container's credentials. Empty: none is named. Errors: InvalidArgument.
+absl::StatusOr<std::string> ContainerAgentUrl(const Variables& variable);
 
 // Looks credentials up again after half of their life, or every minute if they do not expire. While that fails, the
 // old ones serve until they expire. Threads: any; calls block.

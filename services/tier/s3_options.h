@@ -18,6 +18,8 @@ class CredentialCache;
 // The environment; answers "" for what is not set.
 using Variables = std::function<std::string(const char*)>;
 std::string FirstOf(const Variables& variable, std::initializer_list<const char*> names, std::string otherwise = "");
+// Whether it is "true" in any case, as Amazon's libraries read it.
+bool IsTrue(const Variables& variable, const char* name);
 
 struct S3Options {
   enum class Addressing { kAuto, kPath, kVirtual };  // where a URL has the bucket: in its path, or in its host
@@ -25,8 +27,9 @@ struct S3Options {
   std::string endpoint;  // "http://127.0.0.1:9000"; empty: Amazon's, for the region
   std::string region = "us-east-1";
   Addressing addressing = Addressing::kAuto;
-  std::string authority;      // file of certificates to trust; empty: the system's
-  std::string token_service;  // URL of STS; empty: not known
+  bool fips = false, dual_stack = false;  // which of Amazon's endpoints
+  std::string authority;                  // file of certificates to trust; empty: the system's
+  std::string token_service;              // URL of STS; empty: not known
   std::shared_ptr<CredentialCache> credentials;
   absl::Duration patience = absl::Minutes(1);  // for how long a request is tried again
   const std::atomic<bool>* stopped = nullptr;  // true: give up now

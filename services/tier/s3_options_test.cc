@@ -71,6 +71,53 @@ TEST_F(S3OptionsTest, TheBucketIsWhereTheStorageWantsIt) {
   EXPECT_EQ(Url("b"), "http://b.localhost:9000/");
 }
 
+// The names are those that botocore 1.45 resolves.
+TEST_F(S3OptionsTest, AmazonsEndpointsFollowThePartitionFipsAndDualStack) {
+  struct Row {
+    const char *region, *fips, *dual_stack;
+    std::string s3, sts;
+  };
+  for (const Row& row : std::initializer_list<Row>{
+           {"eusc-de-east-1", "", "", "s3.eusc-de-east-1.amazonaws.eu", "sts.eusc-de-east-1.amazonaws.eu"},
+           {"us-iso-east-1", "false", "", "s3.us-iso-east-1.c2s.ic.gov", "sts.us-iso-east-1.c2s.ic.gov"},
+           {"us-east-1", "True", "", "s3-fips.us-east-1.amazonaws.com", "sts-fips.us-east-1.amazonaws.com"},
+           {"us-east-1", "", "true", "s3.dualstack.us-east-1.amazonaws.com", "sts.us-east-1.api.aws"},
+           {"us-gov-west-1", "true", "", "s3-fips.us-gov-west-1.amazonaws.com", "sts.us-gov-west-1.amazonaws.com"},
+           {"us-gov-west-1", "true", "true", "s3-fips.dualstack.us-gov-west-1.amazonaws.com",
+            "sts-fips.us-gov-west-1.api.aws"},
+           {"cn-north-1", "", "true", "s3.dualstack.cn-north-1.amazonaws.com.cn",
+            "sts.cn-north-1.api.amazonwebservices.com.cn"},
+       }) {
+    variables_ = {{"AWS_REGION", row.region},
+                  {"AWS_USE_FIPS_ENDPOINT", row.fips},
+                  {"AWS_USE_DUALSTACK_ENDPOINT", row.dual_stack}};
+
+    EXPECT_EQ(Url("b"), "https://b." + row.s3 + "/");
+    EXPECT_EQ(S3OptionsOf(variable_)->token_service, "https://" + row.sts);
+  }
+}
+
+TEST_F(S3OptionsTest, AWishThatCannotBeFollowedIsRefusedByName) {
+  for (const char* const name :
+       {"AWS_USE_FIPS_ENDPOINT", "AWS_USE_DUALSTACK_ENDPOINT", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"}) {
+    variables_ = {{"AWS_ENDPOINT_URL", "http://127.0.0.1:9000"}, {name, "true"}};
+    EXPECT_THAT(S3OptionsOf(variable_).status().ToString(), HasSubstr(name));
+  }
+  variables_ = {{"AWS_REGION", "cn-north-1"}, {"AWS_USE_FIPS_ENDPOINT", "true"}};
+  EXPECT_THAT(S3OptionsOf(variable_).status().ToString(), HasSubstr("cn-north-1 has none"));
+}
+
+// This only makes the text of the address, and calls nobody.
+TEST_F(S3OptionsTest, TheAgentOfEcsIsAtItsFixedAddressAndComesBeforeAFullOne) {
+  EXPECT_EQ(*ContainerAgentUrl(variable_), "");
+  variables_["AWS_CONTAINER_CREDENTIALS_FULL_URI"] = "http://127.0.0.1:9000/v1";
+  EXPECT_EQ(*ContainerAgentUrl(variable_), "http://127.0.0.1:9000/v1");
+  variables_["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"] = "/v2/credentials/7";
+  EXPECT_EQ(*ContainerAgentUrl(variable_), "http://169.254.170.2/v2/credentials/7");
+  variables_["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"] = "v2/credentials/7";
+  EXPECT_TRUE(absl::IsInvalidArgument(ContainerAgentUrl(variable_).status()));
+}
+
 TEST(CredentialCacheTest, TheyAreRenewedEarlyAndOutlastAFailingServiceUntilTheyExpire) {
   const auto minute = [](int number) { return absl::UnixEpoch() + absl::Minutes(number); };
   absl::StatusOr<Credentials> offered = Credentials{"first", "", "", minute(60)};

@@ -218,6 +218,8 @@ def _(context):
             )
             check(said in error, error)
         objects.environment["AWS_EC2_METADATA_SERVICE_ENDPOINT"] = f"http://127.0.0.1:{service.server_port}"
+        disabled = objects.environment | {"AWS_EC2_METADATA_DISABLED": "true"}
+        check("no credentials for" in context.fulmar("check-bucket", "s3://backups/x", environment=disabled, status=1))
         threading.Thread(target=service.serve_forever).start()
         try:
             await_uploaded(objects, fill(tiered(context, objects), 1)[0])
