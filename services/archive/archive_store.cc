@@ -85,8 +85,10 @@ pb::Message MessageOf(const std::vector<std::string>& row) {
 
 absl::StatusOr<std::unique_ptr<ArchiveStore>> ArchiveStore::Connect(Options options) {
   FULMAR_RETURN_IF_ERROR(CheckTableName(options.table));
-  FULMAR_ASSIGN_OR_RETURN(Database database,
-                          Database::Connect({options.database, options.timeout + kForTheAnswer, options.stop}));
+  FULMAR_ASSIGN_OR_RETURN(Database database, Database::Connect({.address = options.database,
+                                                                .silence = options.timeout + kForTheAnswer,
+                                                                .stop = options.stop,
+                                                                .only_reads = options.only_reads}));
   return std::unique_ptr<ArchiveStore>(new ArchiveStore(std::move(options), std::move(database)));
 }
 

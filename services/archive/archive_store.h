@@ -47,6 +47,7 @@ class ArchiveStore {
     absl::Duration timeout;
     const std::atomic<bool>* stop;
     std::string filter = "*";  // tags or SQL
+    bool only_reads = false;   // as in Database::Options
   };
   static absl::StatusOr<std::unique_ptr<ArchiveStore>> Connect(Options options);
 

@@ -78,14 +78,11 @@ Database::Database(Options options, pg_conn* connection)
 absl::StatusOr<Database> Database::Connect(const Options& options) {
   FULMAR_RETURN_IF_ERROR(CheckAddress(options.address));
   // The address overrides the settings before it.
-  const char* const names[] = {"connect_timeout",
-                               "keepalives_idle",
-                               "keepalives_interval",
-                               "fallback_application_name",
-                               "dbname",
-                               "client_encoding",
-                               nullptr};
-  const char* const values[] = {"10", "30", "5", "fulmar-archive", options.address.c_str(), "UTF8", nullptr};
+  const char* const names[] = {
+      "connect_timeout",      "keepalives_idle", "keepalives_interval", "fallback_application_name",
+      "target_session_attrs", "dbname",          "client_encoding",     nullptr};
+  const char* const hosts = options.only_reads ? "" : "read-write";
+  const char* const values[] = {"10", "30", "5", "fulmar-archive", hosts, options.address.c_str(), "UTF8", nullptr};
   Database database(options, PQconnectdbParams(names, values, /*expand_dbname=*/1));
   PGconn* const connection = database.connection_.get();
   if (PQstatus(connection) != CONNECTION_OK || PQsetnonblocking(connection, 1) != 0) return database.Broken();

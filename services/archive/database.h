@@ -26,6 +26,7 @@ class Database {
     std::string address;            // a URI or connection string
     absl::Duration silence;         // after which the connection counts as lost
     const std::atomic<bool>* stop;  // borrowed; ends every wait
+    bool only_reads = false;        // Otherwise, hosts that are standbys are passed over.
   };
   using Rows = std::vector<std::vector<std::string>>;  // NULL is empty
 

@@ -1,6 +1,7 @@
 """`fulmar archive` with a PostgreSQL of its own: every message once, whatever dies."""
 
 import contextlib
+import copy
 import json
 import os
 import pathlib
@@ -110,6 +111,19 @@ class Database:
     def stop(self, sign=signal.SIGINT):
         self.process.send_signal(sign)
         self.process.wait(30)
+
+    @contextlib.contextmanager
+    def standby(self):
+        """A second server that follows this one."""
+        other = copy.copy(self)
+        other.folder, other.port = self.folder / "standby", free_address().split(":")[1]
+        other.uri = self.uri.replace(self.port, other.port)
+        self._run("pg_basebackup", "-d", self.uri, "-D", other.folder / "data", "-R", "--checkpoint=fast", "--no-sync")
+        other.start()
+        try:
+            yield other
+        finally:
+            other.stop()
 
     def ask(self, query):
         """Rows of text."""

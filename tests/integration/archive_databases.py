@@ -105,6 +105,20 @@ def _(context):
         archive.start().await_health(503, "FILTER")
 
 
+@case("archive: of several hosts, it writes to the first that is no standby, and reads from any")
+def _(context):
+    with archived(context, "--archive.topics=t") as (server, database, archive):
+        sent = send_all(server, "t", ["one"])
+        standby = context.stack.enter_context(database.standby())
+        hosts = f"127.0.0.1:{standby.port},127.0.0.1:{database.port}"
+
+        archive.set(database=f"postgresql://fulmar@{hosts}/postgres").once()
+
+        same(database.bodies(), sent, "rows")
+        until(standby.count, 60, "the standby has the row")
+        same(archive.set(database=standby.uri).total("rows"), 1, "rows that the status reads at the standby")
+
+
 @case("archive: one that has never reached its database shows in the status of the cluster")
 def _(context):
     server, nowhere = Shards(context, "a").registry, types.SimpleNamespace(uri=f"postgresql://{free_address()}/none")

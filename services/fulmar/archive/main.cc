@@ -173,7 +173,9 @@ int Prepare(const ArchiveOptions& options) {
 }
 
 int ShowStatus(const ArchiveOptions& options, Parts& parts, bool json) {
-  const auto store = ArchiveStore::Connect(StoreOptionsOf(options));
+  ArchiveStore::Options reading = StoreOptionsOf(options);
+  reading.only_reads = true;
+  const auto store = ArchiveStore::Connect(reading);
   if (!store.ok()) return Fail(store.status(), kFailed);
   const auto status = ArchiveStatus::Read({**store, parts.calls, parts.executor}, options.topics, FilterOf(options));
   if (!status.ok()) return Fail(status.status(), kFailed);
@@ -183,6 +185,7 @@ int ShowStatus(const ArchiveOptions& options, Parts& parts, bool json) {
 
 int RunReplay(const ArchiveOptions& options, Parts& parts, ReplayOptions replay) {
   ArchiveStore::Options reading = StoreOptionsOf(options);
+  reading.only_reads = true;
   reading.timeout = absl::InfiniteDuration();  // the condition may need a scan of the whole table
   const auto store = ArchiveStore::Connect(reading);
   if (!store.ok()) return Fail(store.status(), kFailed);
