@@ -297,6 +297,7 @@ class LogRun {
     copy.places = Places(source);
     if (const auto& state = source.facts().state) copy.members = {state->voters.begin(), state->voters.end()};
     copy.forgotten = log_.forgotten;
+    copy.addresses = log_.addresses;
     FULMAR_ASSIGN_OR_RETURN(copy.pieces, maker_.Make(source, std::move(shared)));
     return absl::OkStatus();
   }

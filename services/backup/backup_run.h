@@ -35,6 +35,7 @@ struct LogToCopy {
   PieceMaker::Progress progress = [](int64_t, int64_t) {};
   std::string drained_shards = {};       // as LogCopy::drained_shards
   std::set<std::string> forgotten = {};  // as LogCopy::forgotten
+  std::set<std::string> addresses = {};  // as LogCopy::addresses
   std::string missing = {};              // what the caller knows its copy to lack
   PlaceMarks place = {};                 // of its data folder
 };

@@ -75,6 +75,7 @@ nlohmann::json CopyToJson(const LogCopy& copy) {
   if (copy.history != History()) out["history"] = HistoryToJson(copy.history);
   if (!copy.members.empty()) out["members"] = copy.members;
   if (!copy.forgotten.empty()) out["forgotten"] = copy.forgotten;
+  if (!copy.addresses.empty()) out["addresses"] = copy.addresses;
   for (const auto& [replica, marks] : copy.places) out["places"][absl::StrCat(replica)] = marks;
   return out;
 }
@@ -91,6 +92,7 @@ absl::StatusOr<LogCopy> CopyFromJson(const nlohmann::json& in) {
     if (id.is_number_unsigned()) copy.members.insert(id.get<uint64_t>());
   }
   copy.forgotten = TextsIn(MemberOf(in, "forgotten"));
+  copy.addresses = TextsIn(MemberOf(in, "addresses"));
   copy.history = HistoryFromJson(MemberOf(in, "history"));
   for (const auto& place : MemberOf(in, "places").items()) {
     if (uint64_t replica = 0; absl::SimpleAtoi(place.key(), &replica)) copy.places[replica] = TextsIn(place.value());

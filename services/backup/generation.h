@@ -59,6 +59,8 @@ struct LogCopy {
   std::set<uint64_t> members = {};
   std::set<std::string> forgotten = {};
   History history = {};  // of its last entry
+  // Where all replicas were, for `fulmar restore --fence`. Earlier versions have not noted it.
+  std::set<std::string> addresses = {};
 
   uint64_t Bytes() const;
 };

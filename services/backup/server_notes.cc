@@ -72,6 +72,24 @@ absl::StatusOr<HomeNote> ReadHomeNote(common::Files& files, const std::string& l
   return note;
 }
 
+std::string FenceNotePath(const std::string& log_dir) { return Beside(log_dir, "fence.json"); }
+
+absl::Status WriteFenceNote(common::Files& files, const std::string& log_dir, const FenceNote& note) {
+  const nlohmann::json json = {{"history", absl::StrCat(absl::Hex(note.history, absl::kZeroPad16))},
+                               {"addresses", note.addresses},
+                               {"place", note.place}};
+  return common::ReplaceFile(files, FenceNotePath(log_dir), JsonText(json) + "\n");
+}
+
+absl::StatusOr<FenceNote> ReadFenceNote(common::Files& files, const std::string& log_dir) {
+  FULMAR_ASSIGN_OR_RETURN(const std::string text, common::ReadWholeFile(files, FenceNotePath(log_dir)));
+  const nlohmann::json json = ParseJson(text);
+  FenceNote note{.addresses = TextsIn(MemberOf(json, "addresses")), .place = TextsIn(MemberOf(json, "place"))};
+  if (!absl::SimpleHexAtoi(TextOf(json, "history"), &note.history))
+    return absl::DataLossError(FenceNotePath(log_dir) + " is damaged");
+  return note;
+}
+
 std::string PartsPath(const std::string& folder) { return absl::StrCat(absl::StripSuffix(folder, "/"), "/parts"); }
 
 std::string LastBackupPath(const std::string& log_dir) { return Beside(log_dir, "last-backup"); }

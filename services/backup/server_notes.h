@@ -1,6 +1,7 @@
 #ifndef FULMAR_BACKUP_SERVER_NOTES_H_
 #define FULMAR_BACKUP_SERVER_NOTES_H_
 
+#include <cstdint>
 #include <optional>
 #include <set>
 #include <string>
@@ -14,8 +15,8 @@
 
 namespace fulmar::backup {
 
-// What a server and `fulmar backup` tell each other in small files beside the folder of a log. So the command needs
-// nothing but the data folder. All calls block, and fail as Files does.
+// What a server and the commands for backups tell each other in small files beside the folder of a log. So the commands
+// need nothing but the data folder. All calls block, and fail as Files does.
 
 // How to call the replicas of a log. It has the paths of secrets, never their content.
 struct ReplicasNote {
@@ -39,6 +40,17 @@ absl::Status NoteHome(common::Files& files, const std::string& log_dir, const Pl
 absl::Status NoteRecovery(common::Files& files, const std::string& log_dir, Term last);
 // The note is empty if the file is missing or damaged.
 absl::StatusOr<HomeNote> ReadHomeNote(common::Files& files, const std::string& log_dir);
+
+// `fulmar restore --fence` has declared that this log replaces a lost one, whose servers must stop if they return.
+struct FenceNote {
+  uint64_t history = 0;             // of the lost log
+  std::set<std::string> addresses;  // of its servers
+  PlaceMarks place = {};            // where a server has first read the note; empty until then
+};
+std::string FenceNotePath(const std::string& log_dir);
+absl::Status WriteFenceNote(common::Files& files, const std::string& log_dir, const FenceNote& note);
+// Errors: NotFound (there is none), DataLoss.
+absl::StatusOr<FenceNote> ReadFenceNote(common::Files& files, const std::string& log_dir);
 
 // The file that names the logs which belong together in a data folder or a plain copy, one in each line.
 std::string PartsPath(const std::string& folder);

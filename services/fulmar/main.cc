@@ -16,6 +16,7 @@
 #include "services/common/monitoring/log.h"
 #include "services/common/options/command_line.h"
 #include "services/common/options/option_values.h"
+#include "services/common/system/descriptors.h"
 #include "services/fulmar/commands/backup_command.h"
 #include "services/fulmar/commands/backup_reports.h"
 #include "services/fulmar/commands/check_bucket_command.h"
@@ -34,6 +35,7 @@
 #include "services/fulmar/config/exec_beside.h"
 #include "services/fulmar/nodes/nodes.h"
 #include "services/fulmar/process/allocator.h"
+#include "services/fulmar/process/last_words.h"
 #include "services/fulmar/process/library_log.h"
 #include "services/fulmar/process/roles.h"
 #include "services/fulmar/process/rpc_rights.h"
@@ -299,6 +301,8 @@ void AddRestoreCommand(CLI::App& app, int& exit_code) {
   restore->add_flag("--replace", arguments->replace, "Move the logs that the data folder has into its subfolder replaced-TIME");
   restore->add_flag("--apply-retention", arguments->apply_retention, "Let the retention remove old messages at once, without `fulmarctl cluster resume-retention`");
   restore->add_flag("--dry-run", arguments->dry_run, "With ROLE: only say which generations would be used, and what would be lost or repeated")->needs(role);
+  CLI::Option* const fence = restore->add_flag("--fence", arguments->fence, "With ROLE: this cluster replaces a lost one, and stops its servers if they return. Never use it for a drill")->needs(role);
+  restore->add_option("--old-servers", arguments->old_servers, "With --fence: addresses of the lost servers that the backup does not name, HOST:PORT,HOST:PORT")->delimiter(',')->allow_extra_args(false)->needs(fence);
   AddRoleOptions(*restore, server);
   for (const char* const name : {"--at", "--listen", "--metrics", "--advertise", "--peers", "--config"}) restore->get_option(name)->needs(role);
   restore->callback([&exit_code, restore, role, server, arguments] {
@@ -511,6 +515,8 @@ int main(int argc, char** argv) {
   for (int signal : {SIGTERM, SIGINT, SIGHUP}) sigaddset(&signals, signal);
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   std::signal(SIGPIPE, SIG_IGN);
+  fulmar::common::RaiseDescriptorLimit();
+  fulmar::NameFatalShortages();
   // Debian's Abseil looks for lock cycles at every lock of gRPC's; the sanitizer builds do that better.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   return fulmar::Main(argc, argv);

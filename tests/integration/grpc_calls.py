@@ -22,13 +22,13 @@ def signature(user, secret, age=datetime.timedelta()):
     }
 
 
-def start(server, method, metadata, seconds=30):
+def start(server, method, metadata, seconds=30, transport=("-plaintext",)):
     """A call that reads its requests from the process's input, and lasts at least until that is closed."""
     program = shutil.which("grpcurl", path=f"{ROOT}/build/tools/bin:{os.environ['PATH']}")
     if program is None:
         raise Skip("grpcurl is not installed (tools/install-deps grpcurl)")
     headers = [word for name, value in metadata.items() for word in ("-rpc-header", f"{name}: {value}")]
-    command = [program, "-plaintext", "-max-time", str(seconds), *headers, "-d", "@", server.endpoint, method]
+    command = [program, *transport, "-max-time", str(seconds), *headers, "-d", "@", server.endpoint, method]
     return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
 

@@ -13,8 +13,23 @@ import subprocess
 
 from changing_members import SECONDS, Machines, Peer
 from full_disks import TINY_SEGMENTS, on_small_disk
-from harness import NO_SECOND_PORT, ROOT, SMALL_SEGMENTS, case, check, same, until
+from harness import NO_SECOND_PORT, ROOT, SMALL_SEGMENTS, Server, case, check, same, until
 from peers import await_voters, bodies_of
+from s3_imitations import Bucket
+
+
+def steps_below(page, heading):
+    """The text of each numbered step, by its number."""
+    section = re.split(rf"(?m)^#+ {re.escape(heading)}\n", (ROOT / "docs" / page).read_text())[1].split("\n#")[0]
+    return {int(number): text for number, text in re.findall(r"(?m)^(\d+)\. (.*\n(?: .*\n|\n)*)", section)}
+
+
+def quoted_in(step):
+    return re.findall(r'"([^"]+)"', " ".join(step.split()))
+
+
+def lines_to_type(step):
+    return re.findall(r"(?m)^ {8}(.*)$", step)
 
 
 class Procedure:
@@ -22,8 +37,7 @@ class Procedure:
 
     def __init__(self, cluster, page, heading):
         self.cluster, self.name = cluster, f"{page}, {heading}"
-        section = re.split(rf"(?m)^#+ {re.escape(heading)}\n", (ROOT / "docs" / page).read_text())[1].split("\n#")[0]
-        self.steps = {int(number): text for number, text in re.findall(r"(?m)^(\d+)\. (.*\n(?: .*\n|\n)*)", section)}
+        self.steps, self.environment = steps_below(page, heading), {}
         self.left = {number for number in self.steps if self.command(number)}
         self.words = {"/backup": cluster.context.dir / "backup", "127.0.0.1:8081": cluster.all[0].address}
         for number, machine in enumerate(cluster.all, 5):
@@ -39,7 +53,7 @@ class Procedure:
         return shlex.split(" ".join(re.findall(r"(?m)^ {8}(.*?)\\?$", self.steps[number])))
 
     def missing(self, number, output):
-        quoted = re.findall(r'"([^"]+)"', " ".join(self.steps[number].split()))
+        quoted = quoted_in(self.steps[number])
         texts = [" ".join(str(self.words.get(word, word)) for word in text.split()) for text in quoted]
         return [text for text in texts if text not in output]
 
@@ -54,9 +68,10 @@ class Procedure:
         self.left.discard(number)
         words = self.words | {"/etc/fulmar/fulmar.yaml": self.config_of(machine)}
         program, *arguments = (words.get(word, word) for word in self.command(number))
+        endpoint = {"FULMAR_ENDPOINT": machine.address} if "ctl" in program else {}
         return subprocess.run(
             [self.cluster.context.bin / program if program.startswith("fulmar") else program, *arguments],
-            env={**os.environ, **NO_SECOND_PORT, **({"FULMAR_ENDPOINT": machine.address} if "ctl" in program else {})},
+            env={**os.environ, **NO_SECOND_PORT, **self.environment, **endpoint},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
@@ -195,6 +210,34 @@ def _(context):
     cluster.registry.ctl("send", "orders", "lost")
 
     check_restore(cluster)
+
+
+@case("procedures: the restore of peers from their bucket goes as the manual says")
+def _(context):
+    bucket = context.stack.enter_context(Bucket())
+    with_bucket = functools.partial(Server, environment=bucket.environment)
+    flags = ("--broker.tier.location=s3://backups/production", "--broker.tier.upload_interval=1s")
+    cluster = Machines(context, *flags, form=functools.partial(Peer, new_server=with_bucket))
+    cluster.registry.ctl("topic", "create", "orders")
+    cluster.registry.ctl("send", "orders", "kept")
+    until(lambda: any(b"kept" in piece for piece in list(bucket.objects.values())), SECONDS, "it is uploaded")
+    for machine in cluster.all:
+        lose_disk(machine)
+
+    with Procedure(cluster, "restore.md", "Restore a shard from the bucket") as procedure:
+        procedure.environment = bucket.environment
+        procedure.words["s3://messages/production/shard-0"] = "s3://backups/production/shard-0"
+        procedure.words["/var/lib/fulmar"] = cluster.all[0].server.data
+        procedure.run(2)
+        for machine in cluster.all:
+            machine.server.launch()
+        procedure.wait(3)
+        procedure.run(4)
+        procedure.wait(5)
+        check_message_is_kept(cluster)
+        procedure.run(6)
+
+    cluster.await_well()
 
 
 @case("procedures: a deleted topic comes back as the manual says")

@@ -136,6 +136,25 @@ def _(context):
     same(bodies_for(shards, "g", 4), sent, "messages")
 
 
+@case("whole restores: a further shard is found in a subfolder of a target, and another copy there is not", gate=True)
+def _(context):
+    shards = Shards(context, "a", "b")
+    sent = send(shards.registry, *"12345678")
+    first = {"offset": shards.offset, "a": shards.brokers["a"]}
+    for server in first.values():
+        context.fulmar("backup", "--data", server.data, "--to", "all")
+    back_up(context, {"b": shards.brokers["b"], "copy-of-a": shards.brokers["a"]})
+
+    for server in processes_of(shards).values():
+        server.stop()
+    for server in processes_of(shards).values():
+        said = restore(context, server, "--replace")
+
+    check("b: generation 1 of all/b" in said and "copy-of-a" not in said, said)
+    start_again(shards)
+    same(bodies_for(shards.registry, "g", len(sent)), sent, "the messages")
+
+
 @case("whole restores: the folder of all logs can be in a bucket", gate=True)
 def _(context):
     with Bucket() as objects:

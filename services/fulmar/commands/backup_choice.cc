@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <iostream>
 #include <map>
 #include <system_error>
 #include <utility>
@@ -71,11 +72,19 @@ absl::StatusOr<std::vector<std::string>> SubfoldersOf(const std::string& from) {
   return folders;
 }
 
-absl::StatusOr<std::map<std::string, LogBackup>> ChooseInSubfolders(const std::string& from, const BackupRule& rule) {
+// `own` are the logs of `from` itself. A subfolder that has one of them too is some other copy, and is passed over.
+absl::StatusOr<std::map<std::string, LogBackup>> ChooseInSubfolders(const std::string& from, const BackupRule& rule,
+                                                                    const std::map<std::string, LogBackup>& own) {
   FULMAR_ASSIGN_OR_RETURN(const std::vector<std::string> targets, SubfoldersOf(from));
   std::map<std::string, LogBackup> logs;
   for (const std::string& target : targets) {
-    FULMAR_ASSIGN_OR_RETURN(auto more, ChooseInTarget(target, rule));
+    auto found = ChooseInTarget(target, rule);
+    if (!found.ok() && !own.empty()) {
+      std::cerr << "NOT USED: " << target << ": " << found.status().message() << "\n";
+      continue;
+    }
+    FULMAR_ASSIGN_OR_RETURN(auto more, std::move(found));
+    if (std::ranges::any_of(more, [&own](const auto& log) { return own.contains(log.first); })) continue;
     logs.merge(more);
     if (more.empty()) continue;
     // They may be of two clusters.
@@ -91,9 +100,8 @@ absl::StatusOr<std::map<std::string, LogBackup>> ChooseInSubfolders(const std::s
 
 absl::StatusOr<std::vector<LogBackup>> ChooseBackups(const std::string& from, const BackupRule& rule) {
   FULMAR_ASSIGN_OR_RETURN(auto logs, ChooseInTarget(from, rule));
-  if (logs.empty()) {
-    FULMAR_ASSIGN_OR_RETURN(logs, ChooseInSubfolders(from, rule));
-  }
+  FULMAR_ASSIGN_OR_RETURN(auto below, ChooseInSubfolders(from, rule, logs));
+  logs.merge(below);
   if (logs.empty()) return absl::NotFoundError(absl::StrCat("no backup in ", from, " or its subfolders"));
   std::vector<LogBackup> sorted;
   sorted.reserve(logs.size());

@@ -34,8 +34,8 @@ struct LogBackup {
   const backup::LogCopy& copy() const { return generation.logs.at(part.folder); }
 };
 
-// `from` is a target, or has targets as its subfolders. Sorted by name. Blocking.
-// Errors: NotFound (no backup), FailedPrecondition (two targets have the same log), as Target.
+// `from` is a target, has targets as its subfolders, or both. Sorted by name. Blocking.
+// Errors: NotFound (no backup), FailedPrecondition (two subfolders have the same log), as Target.
 absl::StatusOr<std::vector<LogBackup>> ChooseBackups(const std::string& from, const BackupRule& rule);
 // Errors: NotFound (also if no generation fits).
 absl::StatusOr<const LogBackup*> BackupOf(const std::vector<LogBackup>& backups, const std::string& name);

@@ -92,6 +92,7 @@ absl::StatusOr<backup::LogToCopy> LogToCopyOf(BackupPlace& place, const DataPart
   backup::LogToCopy log{.name = part.folder, .dir = DataDirs(data).*part.log, .progress = ProgressOf(part), .place = PlaceOf(data)};
   FULMAR_RETURN_IF_ERROR(CheckRestoreHasEnded(log.dir));
   log.forgotten = ForgottenByFolder(place.local, log.dir);
+  log.addresses = ReplicaAddressesOf(place.local, log.dir);
   if (part.log == &DataDirs::broker_log) {
     FULMAR_ASSIGN_OR_RETURN(log.drained_shards, ReadDrainedShards(place.local, data));
   }

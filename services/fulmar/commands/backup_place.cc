@@ -137,15 +137,17 @@ absl::StatusOr<backup::Generation> DescribePlainCopy(BackupPlace& place) {
   FULMAR_ASSIGN_OR_RETURN(const std::vector<DataPart> parts, PartsIn(place.files, place.name));
   backup::Generation plain{.number = kPlainCopy};
   for (const DataPart& part : parts) {
-    FULMAR_ASSIGN_OR_RETURN(const backup::SourceLog log,
-                            backup::SourceLog::Open(place.files, DirsBelow(place.files, place.name).*part.log));
+    const std::string dir = DirsBelow(place.files, place.name).*part.log;
+    FULMAR_ASSIGN_OR_RETURN(const backup::SourceLog log, backup::SourceLog::Open(place.files, dir));
     const backup::Piece all{{.begin = log.begin().value, .end = log.end().position.value}, log.end()};
     plain.logs[part.folder] = {.shard = log.shard(),
                                .time = absl::FromUnixMillis(log.end().time_ms),
                                .first = log.first(),
                                .pieces = {all},
                                .missing = log.lost_end().empty() ? log.lost_beginning() : log.lost_end(),
-                               .unchecked = true};
+                               .unchecked = true,
+                               .history = log.epoch().history,
+                               .addresses = ReplicaAddressesOf(place.files, dir)};
   }
   return plain;
 }
@@ -196,6 +198,10 @@ void WarnIfUnchecked(BackupPlace& place, const backup::Generation& generation, c
     return;
   }
   std::cerr << part.name << ": UNCHECKED: other replicas may have had more than this backup\n";
+}
+
+std::set<std::string> ReplicaAddressesOf(common::Files& files, const std::string& log_dir) {
+  return backup::ReadReplicasNote(files, log_dir).value_or(backup::ReplicasNote()).endpoints;
 }
 
 absl::StatusOr<std::string> ReadDrainedShards(common::Files& files, const std::string& data) {

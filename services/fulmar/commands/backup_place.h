@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -75,6 +76,9 @@ absl::StatusOr<backup::Generation> ChooseGeneration(BackupPlace& place, std::opt
 
 // Says on standard error if no leader has confirmed that this log of the generation was all that there was.
 void WarnIfUnchecked(BackupPlace& place, const backup::Generation& generation, const DataPart& part);
+
+// Where the server of the log in `log_dir` has last seen its replicas. A server that is alone notes none.
+std::set<std::string> ReplicaAddressesOf(common::Files& files, const std::string& log_dir);
 
 // The text of DrainedShardsPath(). Empty: there is no such file.
 absl::StatusOr<std::string> ReadDrainedShards(common::Files& files, const std::string& data);

@@ -6,6 +6,7 @@
 #include <functional>
 #include <iostream>
 #include <memory>
+#include <ranges>
 #include <set>
 #include <utility>
 #include <vector>
@@ -19,6 +20,7 @@
 #include "services/backup/log_restore.h"
 #include "services/backup/server_notes.h"
 #include "services/common/base/status.h"
+#include "services/common/net/host_port.h"
 #include "services/common/system/system_random.h"
 #include "services/fulmar/commands/backup_choice.h"
 #include "services/fulmar/commands/backup_kinship.h"
@@ -28,6 +30,7 @@
 #include "services/fulmar/commands/restore_space.h"
 #include "services/log/format/segment_names.h"
 #include "services/log/storage/set_aside.h"
+#include "services/members/log_addresses.h"
 #include "services/tier/log_folders.h"
 #include "services/tier/restore.h"
 
@@ -320,6 +323,38 @@ KnownMembers MembersOf(const ReplicaSet& replicas, const LogBackup& backup, cons
   return known;
 }
 
+absl::StatusOr<backup::FenceNote> FenceFor(const LogBackup& chosen, const RestoreArguments& arguments) {
+  backup::FenceNote note{.history = chosen.copy().history.id, .addresses = chosen.copy().addresses};
+  std::erase_if(note.addresses, std::not_fn(members::IsAddress));
+  for (const std::string& address : arguments.old_servers) {
+    if (!common::ParseHostPort(address).ok() || !members::IsAddress(address))
+      return absl::InvalidArgumentError(absl::StrCat("--old-servers has '", address, "', expected HOST:PORT"));
+    note.addresses.insert(address);
+  }
+  if (note.history == 0) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("the backup of '", chosen.name,
+                     "' is older than format version 4, so nothing tells its servers from others. Nothing was changed. "
+                     "Leave out --fence, and keep the old servers from running yourself"));
+  }
+  if (note.addresses.empty()) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("the backup of '", chosen.name,
+                     "' names no addresses, because it is of a single server or of a version before 0.5.0. Nothing was "
+                     "changed. Name the old servers with --old-servers"));
+  }
+  std::cout << chosen.name << ": the old servers at " << absl::StrJoin(note.addresses, ", ")
+            << " are fenced once this one runs.\n";
+  return note;
+}
+
+// An empty replica may have the note of an earlier attempt.
+absl::Status SetFence(common::Files& files, const std::string& log_dir, const std::optional<backup::FenceNote>& note) {
+  if (note) return backup::WriteFenceNote(files, log_dir, *note);
+  const absl::Status removed = files.Remove(backup::FenceNotePath(log_dir));
+  return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
+}
+
 absl::Status RestoreChosen(const std::vector<const LogBackup*>& chosen, const RestoreArguments& arguments) {
   std::deque<BackupPlace> places;
   std::vector<LogSource> sources;
@@ -373,6 +408,12 @@ absl::Status RestoreServer(const std::string& role, const ProcessOptions& option
   FULMAR_RETURN_IF_ERROR(CheckAreOfOneCluster(backups));
   FULMAR_ASSIGN_OR_RETURN(arguments.replica,
                           ReplicaThatGetsData(MembersOf(replicas, *own.front(), arguments.data), arguments.replica));
+  std::vector<std::optional<backup::FenceNote>> fences(own.size());
+  for (size_t i = 0; arguments.fence && i < own.size(); ++i) {
+    FULMAR_ASSIGN_OR_RETURN(fences[i], FenceFor(*own[i], arguments));
+  }
+  if (!arguments.fence)
+    std::cout << "The old servers are not contacted. If they are lost but may return, add --fence.\n";
   const bool gets_data = arguments.replica == replicas.own_id;
   std::cout << "This is replica " << replicas.own_id << ", with the folder " << arguments.data << ". "
             << (gets_data ? "It gets the data"
@@ -384,7 +425,10 @@ absl::Status RestoreServer(const std::string& role, const ProcessOptions& option
   std::set<std::string> forgotten = ForgottenByFolder(files, dirs.*parts.front().log);
   forgotten.insert(own.front()->copy().forgotten.begin(), own.front()->copy().forgotten.end());
   FULMAR_RETURN_IF_ERROR(gets_data ? RestoreChosen(own, arguments) : LeaveEmpty(parts, arguments));
-  for (const DataPart& part : parts) FULMAR_RETURN_IF_ERROR(NoteForgotten(files, dirs.*part.log, forgotten));
+  for (const auto& [part, fence] : std::views::zip(parts, fences)) {
+    FULMAR_RETURN_IF_ERROR(NoteForgotten(files, dirs.*part.log, forgotten));
+    FULMAR_RETURN_IF_ERROR(SetFence(files, dirs.*part.log, fence));
+  }
   return absl::OkStatus();
 }
 

@@ -27,6 +27,8 @@ struct RestoreArguments {
   // Only for RestoreServer():
   absl::Time at = absl::InfiniteFuture();  // no later generation is used
   bool dry_run = false;
+  bool fence = false;                    // the restored cluster replaces a lost one, whose servers it stops
+  std::vector<std::string> old_servers;  // of that cluster, beyond those that the backup names
 };
 // `fulmar restore`: makes a data folder for a replica that is alone, from a backup or from a broker's object storage.
 // Says what it did on standard error. Blocking. Errors: ResourceExhausted (it would not fit, and nothing was changed),
@@ -35,7 +37,8 @@ absl::Status Restore(const RestoreArguments& arguments);
 
 // `fulmar restore ROLE`: the same command on each machine of a cluster. It restores the logs that the server with these
 // options keeps, if that is the replica which gets the data. Any other replica is left empty, and waits for that one.
-// Errors: as Restore(), ChooseBackups(), CheckAreOfOneCluster() and ReplicaThatGetsData().
+// Errors: FailedPrecondition (the backup does not say whom to fence), and as Restore(), ChooseBackups(),
+// CheckAreOfOneCluster() and ReplicaThatGetsData().
 absl::Status RestoreServer(const std::string& role, const ProcessOptions& options, RestoreArguments arguments);
 
 // Makes these logs of `arguments.data` wait until a leader fills them. Two empty replicas would otherwise found a new

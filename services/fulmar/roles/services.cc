@@ -3,13 +3,16 @@
 #include <initializer_list>
 
 #include "services/common/base/status.h"
+#include "services/fulmar/roles/fence.h"
 
 namespace fulmar {
 namespace {
 
 // They stop in the given order.
 absl::Status ServeUntilEnd(Process& process, std::initializer_list<const Service*> services) {
+  Fence fence(process);
   FULMAR_RETURN_IF_ERROR(process.Serve());
+  fence.Start();
   for (const Service* const service : services) service->start();
   process.WaitForEnd();
   // A registry sends the clients away itself.
