@@ -109,6 +109,36 @@ def _(context):
     check("machines/10.0.0.6/acl.yaml was edited" in said and "scp -p cluster/machines/$m/acl.yaml " in said, said)
 
 
+@case(
+    "secure: the steps to a new authority go only in their order, can be repeated, and keep other authorities",
+    gate=True,
+)
+def _(context):
+    context.fulmar("secure", "other", THREE[0])
+    other, trusted = (context.dir / "other/ca.crt").read_text(), "machines/10.0.0.5/ca.crt"
+    check("no authority to replace" in secure(context, "--authority=add", status=1), "an empty folder")
+    secure(context, *THREE[:2])
+    append(context.dir / "cluster" / trusted, other)
+    first = files_of(context)
+
+    for wrong, step in (("switch", "add"), ("drop", "switch"), ("add", "drop")):
+        before = files_of(context)
+        check(f"--authority {step}" in secure(context, "--authority", wrong, status=1), "the next step")
+        same(changed(context, before), [], "after a refusal")
+        said, after = secure(context, "--authority", step), files_of(context)
+        if step != "drop":
+            same(
+                (secure(context, "--authority", step).splitlines()[-1], files_of(context)),
+                (said.splitlines()[-1], after),
+            )
+
+    check_modes(context)
+    last = files_of(context)
+    same(last[trusted], other + last["ca.crt"], "what the machine trusts")
+    same([name for name in first if name.endswith((".key", ".crt")) and first[name] == last[name]], [], "unchanged")
+    same(secure(context, "--renew").count("Renewed"), 2, "certificates that the new authority renews")
+
+
 @case("secure: a run that is killed before any of its files is finished by the next one")
 def _(context):
     if not shutil.which("strace"):

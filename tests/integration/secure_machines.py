@@ -14,12 +14,16 @@ import time
 
 from harness import ROOT, Skip, case, check, same, until
 from own_network import enter_own_network
+from procedures import lines_to_type, steps_below
 from remote_machines import RemoteMachine, run
 from secure_folders import SECONDS, THREE, Configured
 
 USER = 10001
 STAND_INS = rf"""
-scp() {{ host=${{*: -1}}; host=${{host#root@}}; mkdir -p -m 755 "${{host%:*}}"; cp "${{@:1:$#-1}}" "${{host%:*}}"; }}
+scp() {{
+  host=${{*: -1}}; host=${{host#root@}}; mkdir -p -m 755 "${{host%:*}}"
+  cp --preserve=mode "${{@:2:$#-2}}" "${{host%:*}}"  # With -p, scp keeps the owner and group of a file that is there.
+}}
 ssh() {{ host=${{1#root@}}; command=${{2//\/etc\/fulmar/$host}}; eval "${{command/chgrp fulmar/chgrp {USER}}}"; }}
 systemctl() {{ touch "$host.$1"; }}
 """
@@ -39,7 +43,7 @@ def await_port(server):
 
 
 class Site:
-    """The operator's shell, and the machines 10.0.0.5 to 10.0.0.9."""
+    """The operator's shell, and the machines 10.0.0.5 to 10.0.0.10."""
 
     def __init__(self, context):
         if os.geteuid() != 0 or not shutil.which("ip"):
@@ -48,7 +52,7 @@ class Site:
         run("ip", "link", "add", "lan", "up", "type", "bridge")
         run("ip", "address", "add", "10.0.0.1/24", "dev", "lan")
         self.context, self.machines, self.servers, self.exports = context, {}, {}, []
-        for number in range(5, 10):
+        for number in range(5, 11):
             machine = self.machines[f"10.0.0.{number}"] = RemoteMachine("lan", "10.0.0", number)
             context.stack.enter_context(machine.holder)
         context.dir.chmod(0o755)
@@ -130,6 +134,40 @@ def _(context):
     site.await_members("10.0.0.5", "10.0.0.6", "10.0.0.8", "10.0.0.9")
     greet = "openssl s_client -connect 10.0.0.5:8081 -CAfile cluster/ca.crt -verify_return_error </dev/null"
     until(lambda: not site.attempt(f"{greet} -verify_hostname messages.example").returncode, SECONDS, "the new name")
+
+
+def three_peers(context):
+    site = Site(context)
+    site.type(*commands_of("deploy.md", "Three machines"))
+    site.await_members(*THREE)
+    return site
+
+
+@case("secure: three peers get a new authority by the manual's commands, without a restart or a failed send")
+def _(context):
+    site = three_peers(context)
+    shutil.copytree(context.dir / "cluster", context.dir / "before")
+    (context.dir / "cluster/ca.key").unlink()
+
+    def copy_to(host, copy):
+        before = site.servers[host].text().count("file_taken")
+        site.type(copy.replace(" ".join(THREE), host))
+        until(lambda: site.servers[host].text().count("file_taken") > before, SECONDS, f"{host} takes the files")
+
+    for step in steps_below("security.md", "Replace the authority").values():
+        change, copy = lines_to_type(step)
+        same(commands_in(site.type(change))[0], copy, "what it prints")
+        for host in THREE:  # The machines differ for a while, as they do under a slow operator.
+            copy_to(host, copy)
+            site.type(*(f"fulmarctl --endpoint {one}:8081 send hello more" for one in THREE))
+
+    trusts_old = "FULMAR_PROFILES=before/profiles.yaml fulmarctl --timeout 2s topic list"
+    check(site.attempt(trusts_old).returncode != 0, "a client that trusts only the old authority")
+    same((context.dir / "10.0.0.5/ca.crt").read_text().count("BEGIN CERTIFICATE"), 1, "trusted authorities")
+    site.servers["10.0.0.7"].stop()
+    site.start_service("10.0.0.7")  # Its new connections need the new authority on both sides.
+    site.await_members(*THREE)
+    site.check_has_message("10.0.0.7")
 
 
 @case("secure: three peers on loopback take a message after the printed commands")

@@ -91,6 +91,10 @@ absl::Status CompleteAuthority(KeyPair& authority, absl::Time now) {
   return absl::OkStatus();
 }
 
+absl::Status CheckCanSign(const KeyPair& authority, absl::Time now) {
+  return SignerOf(authority, nullptr, now).status();
+}
+
 absl::StatusOr<std::string> Certify(KeyPair& server, const KeyPair& authority, const CertificateWish& wish,
                                     absl::Time now) {
   const std::string& place = server.certificate.place;

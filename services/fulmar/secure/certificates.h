@@ -24,6 +24,9 @@ struct KeyPair {
 // Makes the authority's certificate if that is missing, and then also its key if that is missing too.
 absl::Status CompleteAuthority(KeyPair& authority, absl::Time now);
 
+// Errors: as Certify().
+absl::Status CheckCanSign(const KeyPair& authority, absl::Time now);
+
 inline constexpr int kDefaultDays = 3650;
 
 struct CertificateWish {

@@ -35,6 +35,9 @@ class FolderRun {
   absl::Status Run() {
     FULMAR_ASSIGN_OR_RETURN(const std::string remembered, files_.Read(kPlanFile));
     FULMAR_ASSIGN_OR_RETURN(done_.before, Plan::Parse(remembered, files_.PathOf(kPlanFile)));
+    if (request_.authority != AuthorityStep::kNone && done_.before.machines.empty())
+      return absl::FailedPreconditionError(
+          absl::StrCat(request_.folder, " has no machines, so it has no authority to replace"));
     FULMAR_ASSIGN_OR_RETURN(done_.after, done_.before.With(request_.change));
     FULMAR_RETURN_IF_ERROR(KeepUsers());
     FULMAR_RETURN_IF_ERROR(KeepAuthority());
@@ -44,9 +47,11 @@ class FolderRun {
       FULMAR_ASSIGN_OR_RETURN(machines.emplace_back(), CertifyMachine(machine));
     }
     for (const Certified& machine : machines) FULMAR_RETURN_IF_ERROR(KeepMachine(machine));
+    if (request_.authority == AuthorityStep::kDrop) FULMAR_RETURN_IF_ERROR(DropOldAuthority());
     FULMAR_RETURN_IF_ERROR(KeepSettings("profiles.yaml", ProfilesOf(done_.after), Readers::kOwner));
     // This comes last, so that a run after an interrupted one still knows which machines are new.
     FULMAR_RETURN_IF_ERROR(files_.Write(kPlanFile, done_.after.Text(), Readers::kOwner).status());
+    done_.authority = request_.authority;
     out_ << NextSteps(request_.folder, done_);
     return absl::OkStatus();
   }
@@ -86,20 +91,42 @@ class FolderRun {
   }
 
   absl::Status KeepAuthority() {
-    FULMAR_ASSIGN_OR_RETURN(authority_, ReadPair("ca"));
-    FULMAR_RETURN_IF_ERROR(CheckNotLost("ca.crt", authority_.certificate.text));
-    FULMAR_RETURN_IF_ERROR(CompleteAuthority(authority_, now_));
-    FULMAR_RETURN_IF_ERROR(files_.Write("ca.key", authority_.key.text, Readers::kOwner).status());
-    FULMAR_ASSIGN_OR_RETURN(const bool is_new, files_.Write("ca.crt", authority_.certificate.text, Readers::kAll));
-    if (is_new) out_ << "Made the authority " << authority_.certificate.place << ".\n";
+    auto& [present, next] = authorities_;
+    FULMAR_ASSIGN_OR_RETURN(present, ReadPair("ca"));
+    FULMAR_ASSIGN_OR_RETURN(next, ReadPair("next-ca"));
+    FULMAR_RETURN_IF_ERROR(CheckNotLost("ca.crt", present.certificate.text));
+    const bool is_new = present.certificate.text.empty();
+    FULMAR_RETURN_IF_ERROR(CompleteAuthority(present, now_));
+    FULMAR_RETURN_IF_ERROR(authorities_.Take(request_.authority, now_));
+    FULMAR_RETURN_IF_ERROR(WriteAuthority("next-ca", next));
+    FULMAR_RETURN_IF_ERROR(WriteAuthority("ca", present));
+    if (is_new) out_ << "Made the authority " << present.certificate.place << ".\n";
     return absl::OkStatus();
+  }
+
+  absl::Status WriteAuthority(const std::string& stem, const KeyPair& pair) {
+    FULMAR_RETURN_IF_ERROR(files_.Write(stem + ".key", pair.key.text, Readers::kOwner).status());
+    return files_.Write(stem + ".crt", pair.certificate.text, Readers::kAll).status();
+  }
+
+  // The key goes before the certificate, or a later change could take it for a new one.
+  absl::Status DropOldAuthority() {
+    const std::string trusted = authorities_.Trusted(AuthorityStep::kDrop, authorities_.present.certificate.text);
+    FULMAR_RETURN_IF_ERROR(files_.Write("ca.crt", trusted, Readers::kAll).status());
+    FULMAR_RETURN_IF_ERROR(files_.Remove("next-ca.key"));
+    return files_.Remove("next-ca.crt");
   }
 
   absl::StatusOr<Certified> CertifyMachine(const Machine& machine) {
     FULMAR_ASSIGN_OR_RETURN(KeyPair pair, ReadPair(FolderOf(machine) + "tls"));
+    // The old authority may have expired or lost its key, and the next step replaces this certificate anyway.
+    if (request_.authority == AuthorityStep::kAdd && !pair.certificate.text.empty())
+      return Certified{.machine = machine, .pair = pair, .said = ""};
+    // Whoever has got the old authority's key may also have the machine's.
+    if (authorities_.IsOutdated(pair.certificate)) pair.certificate.text = pair.key.text = "";
     CertificateWish wish{.names = done_.after.names, .days = done_.after.days, .renew = request_.renew};
     wish.names.insert(wish.names.begin(), machine.address.host);
-    FULMAR_ASSIGN_OR_RETURN(const std::string said, Certify(pair, authority_, wish, now_));
+    FULMAR_ASSIGN_OR_RETURN(const std::string said, Certify(pair, authorities_.present, wish, now_));
     return Certified{.machine = machine, .pair = pair, .said = said};
   }
 
@@ -122,7 +149,8 @@ class FolderRun {
     const std::string folder = FolderOf(machine);
     // The operator may have added authorities that the machine is to trust.
     FULMAR_ASSIGN_OR_RETURN(std::string trusted, files_.Read(folder + "ca.crt"));
-    if (trusted.empty()) trusted = authority_.certificate.text;
+    trusted =
+        authorities_.Trusted(request_.authority, trusted.empty() ? authorities_.present.certificate.text : trusted);
     for (const auto& [name, text, readers] : {std::tuple{"ca.crt", trusted, Readers::kAll},
                                               {"tls.key", pair.key.text, Readers::kGroup},
                                               {"tls.crt", pair.certificate.text, Readers::kAll}}) {
@@ -150,7 +178,7 @@ class FolderRun {
   std::ostream& out_;
   Outcome done_;
   Users users_;
-  KeyPair authority_;
+  Authorities authorities_;
 };
 
 }  // namespace

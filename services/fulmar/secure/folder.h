@@ -6,6 +6,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "services/fulmar/secure/authority_change.h"
 #include "services/fulmar/secure/plan.h"
 
 namespace fulmar::secure {
@@ -14,6 +15,7 @@ struct FolderRequest {
   std::string folder;
   PlanChange change = {};
   bool renew = false;
+  AuthorityStep authority = AuthorityStep::kNone;
 };
 
 // `fulmar secure FOLDER`: makes what the folder lacks, and tells `out` what it did and what to do next.

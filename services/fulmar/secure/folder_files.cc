@@ -66,6 +66,12 @@ absl::StatusOr<bool> FolderFiles::Write(const std::string& name, const std::stri
   return true;
 }
 
+absl::Status FolderFiles::Remove(const std::string& name) {
+  if (const absl::Status removed = files_.Remove(PathOf(name)); !absl::IsNotFound(removed))
+    FULMAR_RETURN_IF_ERROR(removed);
+  return files_.SyncDir(folder_);
+}
+
 absl::StatusOr<FolderFiles::Refreshed> FolderFiles::Refresh(const std::string& name, std::string text,
                                                             Readers readers) {
   FULMAR_ASSIGN_OR_RETURN(const std::string present, Read(name));

@@ -30,6 +30,8 @@ class FolderFiles {
   absl::StatusOr<std::string> Read(const std::string& name);
   // Returns whether the file had another text. A replaced file keeps its owner and its group if the caller may do that.
   absl::StatusOr<bool> Write(const std::string& name, const std::string& text, Readers readers);
+  // A missing file is no error.
+  absl::Status Remove(const std::string& name);
 
   // Like Write() for a YAML file, unless the operator has edited it. A checksum in its last line tells that.
   enum class Refreshed { kSame, kWritten, kEdited };

@@ -105,10 +105,31 @@ std::string JoinStep(const std::string& folder, const Machine& added, const std:
                absl::StrCat("fulmarctl node replace ", replaced[0].address.host, " ", added.address.host)});
 }
 
+// A step that is repeated changes nothing in the folder, but the machines may still lack its files.
+std::string ChangeOfAuthority(const std::string& folder, const Outcome& outcome) {
+  const AuthorityStep step = outcome.authority;
+  std::set<std::string> files = outcome.changed_files;
+  files.insert("ca.crt");
+  if (step != AuthorityStep::kAdd) files.insert({"tls.crt", "tls.key"});
+  const std::string copy = UpdateStep(Commands(folder, outcome.after.machines), files);
+  const std::string next = absl::StrCat("fulmar secure ", common::ShellWord(folder), " --authority ");
+  if (step == AuthorityStep::kAdd) {
+    return absl::StrCat(
+        "Both authorities are trusted.\n", copy,
+        Step(absl::StrCat("Give ", folder, "/ca.crt to every client. When all have it, go on:"), {next + "switch"}));
+  }
+  if (step == AuthorityStep::kSwitch)
+    return absl::StrCat("The new authority signs.\n", copy,
+                        Step("When all servers have them, go on:", {next + "drop"}));
+  return absl::StrCat("The old authority is no longer trusted.\n", copy, "\nGive ", folder,
+                      "/ca.crt to every client, so that they no longer trust it either.\n");
+}
+
 }  // namespace
 
 std::string NextSteps(const std::string& folder, const Outcome& outcome) {
-  const auto& [before, after, changed_files] = outcome;
+  const auto& [before, after, changed_files, authority] = outcome;
+  if (authority != AuthorityStep::kNone) return ChangeOfAuthority(folder, outcome);
   const std::vector<Machine> added = after.Without(before), staying = after.Without({.machines = added});
   std::string text;
   if (!changed_files.empty()) text += UpdateStep(Commands(folder, staying), changed_files);

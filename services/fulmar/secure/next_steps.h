@@ -4,6 +4,7 @@
 #include <set>
 #include <string>
 
+#include "services/fulmar/secure/authority_change.h"
 #include "services/fulmar/secure/plan.h"
 
 namespace fulmar::secure {
@@ -13,6 +14,7 @@ struct Outcome {
   Plan before;
   Plan after;
   std::set<std::string> changed_files = {};  // that machines from before need, such as "tls.crt"
+  AuthorityStep authority = AuthorityStep::kNone;
 };
 
 // Tells the operator what to do now. Commands, and lines for a file, are indented by four blanks.

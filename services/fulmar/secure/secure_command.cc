@@ -40,6 +40,15 @@ void AddFolderOptions(CLI::App& command, FolderRequest& request) {
   command.add_flag("--renew", request.renew, "Renew the certificates although they are not near their end");
   command.add_option("--days", request.change.days, "For how long certificates are valid from now on. At first, 3650")
       ->check(CLI::Range(1, 36'500));
+  const auto choose = [&request](const std::string& step) {
+    request.authority = step == "add"      ? AuthorityStep::kAdd
+                        : step == "switch" ? AuthorityStep::kSwitch
+                                           : AuthorityStep::kDrop;
+  };
+  CLI::Option* const authority = command.add_option_function<std::string>(
+      "--authority", choose, "Replace the authority in three steps: add a new one, switch to it, and drop the old one");
+  authority->check(CLI::IsMember({"add", "switch", "drop"}));
+  for (const char* const name : {"MACHINE", "--name", "--replace", "--renew"}) authority->excludes(name);
   command.footer(
       "Run it again to add machines or names, to renew certificates, or after you have edited FOLDER/acl.yaml.\n"
       "It overwrites no secret and nothing that you have edited, and prints the next commands.");
@@ -56,7 +65,7 @@ void AddSecureCommand(CLI::App& app, const std::function<void(const absl::Status
   command->require_subcommand(0, 1);
   AddFolderOptions(*command, *folder);
   CLI::App* const kubernetes = AddKubernetesOptions(*command, *pod);
-  for (const char* const name : {"FOLDER", "--name", "--replace", "--renew", "--days"})
+  for (const char* const name : {"FOLDER", "--name", "--replace", "--renew", "--days", "--authority"})
     kubernetes->excludes(command->get_option(name));
   command->callback([failed, folder, pod, kubernetes] {
     if (!kubernetes->parsed() && folder->folder.empty()) throw CLI::RequiredError("FOLDER");
