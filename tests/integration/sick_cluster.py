@@ -73,8 +73,18 @@ class SickCluster:
             transfer = ("shard", "transfer", log, 1)
             until(lambda do=transfer: self.last.run_ctl(*do).returncode == 0, SECONDS, "the first peer leads")
 
+        def is_up(number: int) -> bool:
+            said = proxy.text()
+            return said.count(f"fulmar_http/{number} is DOWN") == said.count(f"fulmar_http/{number} is UP")
+
+        until(lambda: all(map(is_up, (1, 2, 3))), SECONDS, "the proxy gives clients to all three")
+
     def await_well(self) -> None:
         until(lambda: self.last.run_ctl("cluster", "status").returncode == 0, SECONDS, "everything serves")
+
+    def clients_of_first(self) -> int:
+        command = ["ss", "-Htn", "state", "established", "dst", f"{self.first.machine.host}:9481"]
+        return len(subprocess.check_output(command).splitlines())
 
     def drop_large_packets(self) -> None:
         """Those from the first peer to the others. They vanish on arrival, so that the sender learns nothing."""

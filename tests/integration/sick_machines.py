@@ -85,12 +85,13 @@ def _(context):
     cluster = SickCluster(context)
     with Load(body_bytes=2000) as load:
         usual = load.usual_rate()
+        check(cluster.clients_of_first() >= 3, "too few clients are connected to the leader")
 
         cluster.drop_large_packets()
 
         await_recovery(cluster, load, usual)
         check_is_named(cluster, "replica_bad_network", "bad network", "fulmar_replication_bad_network")
-        same(cluster.first.http("/readyz")[0], 503, "its readiness")
+        until(lambda: cluster.clients_of_first() == 0, SECONDS, "the proxy takes its clients away")
         check_recovers_without_election(cluster)
 
 
