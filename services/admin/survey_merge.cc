@@ -83,6 +83,7 @@ class MergedSurvey {
     DropAliases();
     AddMembersWithoutAddress();
     FillReplicaEndpoints();
+    FillAilments();
     for (ServiceStatus& row : *out_.mutable_services()) NoteStall(row);
   }
 
@@ -156,6 +157,9 @@ class MergedSurvey {
 
   // The leader knows most of the others; of two, the one with the higher term.
   void TakeReplicas(const ShardReplicas& replicas) {
+    for (const admin::v1::Replica& replica : replicas.replicas()) {
+      if (!replica.endpoint().empty()) own_ailments_[{replicas.shard(), replica.id()}] = replica.ailment();
+    }
     const auto [known, is_new] = replicas_.try_emplace(replicas.shard(), replicas);
     if (is_new) return;
     const auto rank = [](const ShardReplicas& one) { return std::pair(IsByLeader(one), one.term()); };
@@ -262,6 +266,14 @@ class MergedSurvey {
     }
   }
 
+  // A replica with a bad network may be unable to tell its leader.
+  void FillAilments() {
+    for (auto& [name, replicas] : replicas_) {
+      for (admin::v1::Replica& replica : *replicas.mutable_replicas())
+        if (replica.ailment().empty()) replica.set_ailment(own_ailments_[{name, replica.id()}]);
+    }
+  }
+
   // A follower believes that it is well as long as it hears heartbeats. Only the leader knows whether it takes entries.
   void NoteStall(ServiceStatus& row) const {
     const auto replicas = replicas_.find(row.log());
@@ -269,9 +281,11 @@ class MergedSurvey {
     for (const admin::v1::Replica& replica : replicas->second.replicas()) {
       if (replica.id() != row.replica() || replica.active() || (replica.lag() == 0 && !replica.lag_unknown())) continue;
       row.set_serving(false);
-      row.set_problem(
-          "it takes no entries from its leader. Check its disk, the network and the leader's log; if they are well, "
-          "move its folder away, keep that, and start it empty");
+      const std::string cause = replica.ailment().empty()
+                                    ? ". Check its disk, the network and the leader's log; if they are well, move its "
+                                      "folder away, keep that, and start it empty"
+                                    : absl::StrCat(" (", AilmentText(replica), ")");
+      row.set_problem(absl::StrCat("it takes no entries from its leader", cause));
     }
   }
 
@@ -282,6 +296,7 @@ class MergedSurvey {
   std::map<std::string, std::set<uint64_t>> named_;  // by log: the replicas that anybody knows
   std::map<std::string, KnownShard> shards_;
   std::map<std::string, ShardReplicas> replicas_;
+  std::map<std::pair<std::string, uint64_t>, std::string> own_ailments_;  // by log and id, as each replica says itself
 };
 
 }  // namespace

@@ -71,6 +71,17 @@ TEST(SurveyMergeTest, AShardIsDescribedByItsLeaderWhoeverAnswersFirst) {
   EXPECT_EQ(status.replicas(0).replicas(0).endpoint(), "b1:1") << "others' addresses are known, too";
 }
 
+TEST(SurveyMergeTest, AFollowerThatItsLeaderDoesNotHearSaysItselfWhatAilsIt) {
+  SurveyAnswer sick = Broker(1, 2, 7, {1, 2}), leader = Broker(2, 2, 7, {1, 2});
+  sick.said->mutable_replicas(0)->mutable_replicas(0)->set_ailment("network");
+  leader.said->mutable_replicas(0)->mutable_replicas(0)->set_lag_unknown(true);
+
+  const auto status = MergeSurvey({sick, leader});
+
+  EXPECT_EQ(status.replicas(0).replicas(0).ailment(), "network");
+  EXPECT_THAT(status.services(0).problem(), HasSubstr("no entries from its leader (bad network"));
+}
+
 TEST(SurveyMergeTest, AShardWithoutLeaderIsThereAndSaysSo) {
   const auto status = MergeSurvey({Broker(3, 0, 7, {1, 2, 3}), Silent(Row("broker", "b1:1", "shard-0", 1)),
                                    Silent(Row("broker", "b2:1", "shard-0", 2))});

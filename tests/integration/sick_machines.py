@@ -19,7 +19,7 @@ def await_recovery(cluster, load, usual):
 
 
 def check_is_named(cluster, code, cause, metric):
-    """The sick machine follows by now."""
+    """The sick machine follows by now. Without a `cause`, its leader does not hear it, and `shard list` cannot say why."""
 
     def says(*command):
         return cluster.last.run_ctl(*command).stdout
@@ -32,11 +32,11 @@ def check_is_named(cluster, code, cause, metric):
         return any(cluster.first.listen in line and cause in line for line in says("shard", "list").splitlines())
 
     def is_in_metrics():
-        return any(peer.metric(f'{metric}{{log="broker",peer="1"}}') for peer in cluster.peers[1:])
+        return any(peer.metric(f'{metric}{{log="broker",peer="1"}}') for peer in cluster.peers)
 
     same(until(troubles, SECONDS, f"the status has {code}"), {cluster.first.listen}, "the machines that it names")
     until(lambda: code in says("--output", "json", "cluster", "health"), SECONDS, f"health has {code}")
-    until(is_listed, SECONDS, "shard list names the cause")
+    until(lambda: cause is None or is_listed(), SECONDS, "shard list names the cause")
     until(is_in_metrics, SECONDS, "the alert's metric names the replica")
 
 
@@ -107,8 +107,20 @@ def _(context):
     until(cluster.has_handed_over, SECONDS, "both logs have another leader")
     until(lambda: cluster.first.http("/readyz")[0] == 503, SECONDS, "it is not ready")
     check_is_named(cluster, "replica_bad_network", "bad network", "fulmar_replication_bad_network")
+
+
+@case("sick machines: with TLS, a leader that loses large packets cannot connect again, but is named", sanitized=False)
+def _(context):
+    cluster = SickCluster(context, tls=True)
     with Load(body_bytes=2000) as load:
-        check(load.usual_rate() > 0, "no send succeeds")
+        usual = load.usual_rate()
+
+        cluster.drop_large_packets()
+
+        await_recovery(cluster, load, usual)
+        check_is_named(cluster, "replica_bad_network", None, "fulmar_replication_bad_network")
+        check("start it empty" not in cluster.last.run_ctl("cluster", "status").stdout, "the status blames its data")
+        check_recovers_without_election(cluster)
 
 
 def late_relay(context, target, seconds):

@@ -262,7 +262,7 @@ groups:
         annotations:
           summary: "Large messages get lost between replica {{ $labels.peer }} of {{ $labels.job }} and most other servers"
           description: >-
-            The replica gives way to another leader by itself. `fulmarctl shard list` shows its address. Check that machine's MTU, firewall and load
+            The replica gives way to another leader by itself. `fulmarctl cluster status` shows its address. Check that machine's MTU, firewall and load
             (docs/repair.md#a-bad-network).
           impact: "One more failure would affect clients"
       - alert: FulmarStalled
