@@ -207,13 +207,17 @@ TEST_F(LogRepairTest, AReplicaWithoutItsFirstEntryDoesNotStart) {
   EXPECT_TRUE(absl::IsDataLoss(TryStart(second, applied)));
 }
 
+// Method: the replica is restarted first, because it could still read a file that it has open.
 TEST_F(LogRepairTest, AMissingFileIsBeyondRepairAndItsRecordsDoNotCountAsRemoved) {
   Fill();
-  ASSERT_TRUE(Disk(leading).Remove(Locate(leading, places[3].position.value).first).ok());
+  const AppliedPoint applied = Node(second).machine.applied;
+  Kill(second);
+  ASSERT_EQ(TryStart(second, applied), absl::OkStatus());
+  ASSERT_TRUE(Disk(second).Remove(Locate(second, places[3].position.value).first).ok());
 
-  EXPECT_TRUE(absl::IsDataLoss(Read(leading, 3).status()));
+  EXPECT_TRUE(absl::IsDataLoss(Read(second, 3).status()));
 
-  EXPECT_TRUE(Node(leading).Stats().beyond_repair);
+  EXPECT_TRUE(Node(second).Stats().beyond_repair);
 }
 
 TEST_F(LogRepairTest, ADiskThatDoesNotKeepTheRepairIsBeyondIt) {

@@ -1,11 +1,14 @@
 """A flipped bit in any file is repaired without an operator. Only damage without a good copy waits for one."""
 
+import itertools
 import json
 import pathlib
+import shutil
 import time
 from collections.abc import Iterator
 
 from changing_members import SECONDS, Machines, Peer
+from classic_client import Client
 from harness import Context, Server, case, check, free_address, same, until
 from storage import HEADER_BYTES, flip, segments
 from wrong_clocks import Clock
@@ -31,7 +34,7 @@ def repairs(server: Server) -> float:
 
 def findings(server: Server) -> dict[str, str]:
     said = json.loads(server.run_ctl("--output", "json", "cluster", "health").stdout or "{}")
-    return {one["code"]: one["text"] for one in said.get("findings", ())}
+    return {one["code"]: one["text"] for one in said.get("problems", ())}
 
 
 def file_of(server: Server, part: str, kind: str) -> pathlib.Path:
@@ -89,21 +92,27 @@ class Messages:
         self.send_more()
 
 
-def close_offset_segment(context: Context, server: Server) -> None:
-    """Long names fill the offset service's log sooner."""
-    for round_ in range(100):
-        if len(segments(server, "offset")) > 1:
-            return
-        groups = "".join(f"  {'g' * 200}-{round_}-{number}: {{}}\n" for number in range(1000))
-        server.ctl("apply", context.write("groups.yaml", "groups:\n" + groups))
-    raise AssertionError("the offset service's first segment stays open")
+def close_offset_segment(server: Server) -> None:
+    """Each reset writes the progress of all queues."""
+    server.ctl("topic", "create", "wide", "--queues", 256)
+    server.ctl("group", "create", "r" * 100)
+    client = Client(server)
+    for queue in range(256):
+        client.try_send("wide", b"x", queue)
+    ends = itertools.cycle(("latest", "earliest"))
+
+    def is_closed() -> bool:
+        server.ctl("group", "reset-offset", "r" * 100, "--topic", "wide", "--to", next(ends))
+        return len(segments(server, "offset")) > 1
+
+    until(is_closed, SECONDS, "the offset service begins its second segment")
 
 
 def check_peers(context: Context, part: str, kinds: tuple[str, ...]) -> None:
     cluster = Machines(context, *SMALL, *scrubs("1s"), form=Peer)
     victim, messages = cluster.all[0], Messages(cluster.registry)
     if part == "offset" and "closed" in kinds:
-        close_offset_segment(context, cluster.registry)
+        close_offset_segment(cluster.registry)
     for flipped in flips(victim.server, part, kinds, context):
         cluster.await_well()
         cluster.lead_with(victim)
@@ -137,6 +146,7 @@ for log in ("broker", "offset"):
 def _(context: Context) -> None:
     cluster = Machines(context, *SMALL, *scrubs("0s"), form=Peer)
     leader = cluster.all[0].server
+    until(leader._serving, SECONDS, "it has named the port of its metrics")
     cluster.lead_with(cluster.all[0])
     messages = Messages(cluster.registry)
     path = segments(leader)[0]
@@ -197,6 +207,27 @@ def _(context: Context) -> None:
 
         until(lambda: count(server, "listening") == 2, SECONDS, "it starts again by itself")
         messages.check_arrive(f"a flip in {table}")
+
+
+@case("flipped bits: an index that has fallen back to before the log's begin is built again")
+def _(context: Context) -> None:
+    """RocksDB does that if it takes damage of its manifest for a torn write."""
+    flags = (*SMALL, "--broker.retention.bytes=2MiB", "--broker.retention.check_interval=200ms")
+    server = context.server(*flags)
+    server.ctl("topic", "create", "unread")
+    same(server.stop(), 0, "the exit code")
+    index, first = server.data / "broker" / "index", segments(server)[0]
+    earlier = shutil.copytree(index, context.dir / "earlier")
+    server.start().ctl("send", "unread", "--lines", stdin=f"{'x' * 16_000}\n" * 300)
+    until(lambda: not first.exists(), SECONDS, "the retention removes the first segment")
+    messages = Messages(server, large=0)
+    same(server.stop(), 0, "the exit code")
+    shutil.rmtree(index)
+    earlier.rename(index)
+
+    server.start()
+
+    messages.check_arrive("an earlier index")
 
 
 @case("flipped bits: three peers with damage at different places lose nothing, running or stopped")

@@ -35,7 +35,11 @@ absl::Status CheckCount(const ReplicaSet& replicas, const std::string& log_dir, 
 absl::Status OpenIndex(NodeIndex& index, const std::string& index_dir, const std::string& log_dir, common::Files& files) {
   FULMAR_RETURN_IF_ERROR(files.MakeDirs(index_dir));
   FULMAR_ASSIGN_OR_RETURN(const bool has_log, files.Exists(log::SegmentsDir(log_dir)));
-  return index.Open(has_log);
+  FULMAR_RETURN_IF_ERROR(index.Open(has_log));
+  // RocksDB takes some damage of its manifest for a torn write, and opens an earlier state. The log may not reach back to that.
+  const log::AppliedPoint applied = index::ReadApplied(index.kv());
+  if (applied.index.value == 0 || applied.position >= log::ReadBeginNote(files, log_dir).value_or(LogPosition())) return absl::OkStatus();
+  return index.Rebuild(absl::DataLossError("it is older than what the retention has left of the log"));
 }
 
 // `open` opens a log as `options` say, with its state machine. When the log is damaged and there are others who have it

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
+#include "rocksdb/version.h"
 #include "services/index/rocks/manual_executor.h"
 #include "services/index/rocks/rocks_kv.h"
 #include "services/index/rocks/temp_dir.h"
@@ -36,10 +37,11 @@ class RocksDamageTest : public ::testing::Test {
     std::ranges::sort(tables_);
     ASSERT_EQ(std::ssize(tables_), kTables);
   }
-  void CopyWithFlip(const std::string& table, uint64_t byte) {
+  // It flips the lowest bit, which turns a digit into another.
+  void CopyWithFlip(const std::string& file, uint64_t byte) {
     fs::remove_all(bad_);
     fs::copy(good_, bad_);
-    FlipBit(absl::StrCat(bad_, "/", table), 8 * byte + byte % 8);
+    FlipBit(absl::StrCat(bad_, "/", file), 8 * byte);
   }
   static int Count(KvStore::Iterator& rows) {
     int count = 0;
@@ -63,6 +65,9 @@ TEST_F(RocksDamageTest, AScanThatCannotEnterTheNextTableFails) {
   EXPECT_EQ(Count(*rows), kRowsOfTable);
   EXPECT_TRUE(absl::IsDataLoss(rows->status())) << rows->status();
   EXPECT_FALSE(kv->damage().ok());
+  if (ROCKSDB_MAJOR == 7) {
+    EXPECT_EQ(rows->status().message(), "index: scan: a block of a table cannot be read") << "RocksDB says nothing";
+  }
 }
 
 // Method: bytes all over the data of the middle table, and many of its index, properties and footer.
@@ -81,6 +86,27 @@ TEST_F(RocksDamageTest, NoScanEndsEarlyWithoutAnError) {
     const bool is_whole = Count(*rows) == kTables * kRowsOfTable;
     EXPECT_EQ(rows->status().ok(), is_whole) << byte;
     EXPECT_EQ((*kv)->damage().ok(), is_whole) << byte;
+  }
+}
+
+// Only that error makes a server build the index again.
+TEST_F(RocksDamageTest, WhateverKeepsItFromOpeningIsDataLoss) {
+  const auto expect_data_loss = [this](const std::string& what) {
+    const absl::Status opened = RocksKv::Open({.dir = bad_}, background_).status();
+    EXPECT_TRUE(opened.ok() || absl::IsDataLoss(opened)) << what << ": " << opened;
+    EXPECT_EQ(RocksKv::Remove(bad_), absl::OkStatus()) << what;
+    EXPECT_EQ(RocksKv::Open({.dir = bad_}, background_).status(), absl::OkStatus()) << what;
+  };
+  for (const auto& entry : fs::directory_iterator(good_)) {
+    const std::string name = entry.path().filename();
+    for (uint64_t byte = 0; byte < entry.file_size(); byte += name == "CURRENT" ? 2 : entry.file_size() / 3 + 1) {
+      CopyWithFlip(name, byte);
+      expect_data_loss(absl::StrCat(name, " at ", byte));
+    }
+    fs::remove_all(bad_);
+    fs::copy(good_, bad_);
+    fs::remove(absl::StrCat(bad_, "/", name));
+    expect_data_loss(absl::StrCat("without ", name));
   }
 }
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cerrno>
+#include <cstring>
 #include <utility>
 #include <vector>
 
@@ -126,6 +128,11 @@ class RocksIterator : public KvStore::Iterator {
   bool is_valid_ = false;
   absl::Status status_;
 };
+
+// Damage that RocksDB does not call corruption: a file is missing, is not what its name says, or cannot be read.
+bool SaysFileIsLost(const rocksdb::Status& status) {
+  return status.IsPathNotFound() || status.IsNotFound() || status.IsNotSupported() || absl::EndsWith(status.ToString(), std::strerror(EIO));
+}
 
 absl::Status MakeDirs(rocksdb::Env& env, const std::string& dir) {
   for (size_t at = dir.find('/', 1);; at = dir.find('/', at + 1)) {
@@ -258,6 +265,7 @@ absl::Status RocksKv::State::Open(const RocksKvOptions& options) {
   db_.reset(db);
 #endif
   files_->EndOpening();
+  if (SaysFileIsLost(status)) return absl::DataLossError(absl::StrCat("index: open ", options.dir, ": ", status.ToString()));
   if (!status.ok()) return FromRocks(status, absl::StrCat("index: open ", options.dir));
   RocksImport::RemoveLeftOver(*rocks.env, options.dir);
   reserve.Keep();

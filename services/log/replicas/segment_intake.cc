@@ -114,8 +114,9 @@ void SegmentIntake::OnChunk(const StoreChunk& chunk) {
 }
 
 void SegmentIntake::Tick(LogIndex committed) {
-  if (attempt_ && attempt_->offered <= committed && !changed_ && !IsBusy()) attempt_.reset();
-  if (attempt_) attempt_->taker->Tick();
+  if (!attempt_) return;
+  if (attempt_->offered <= committed && !changed_ && !IsBusy()) return attempt_.reset();
+  attempt_->taker->Tick();
 }
 
 bool SegmentIntake::waiting() const {
