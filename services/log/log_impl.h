@@ -304,6 +304,12 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
     std::vector<ReadDone> done;  // for each place
   };
   std::vector<GatheredReads> gathered_;
+  // `counted_bytes` are part of read_bytes_ until the callers have their records.
+  void StartRead(GatheredReads reads, uint64_t counted_bytes);
+  void StartWaitingReads();
+  // Reads of this disk wait here while those before them take much memory: readers are faster than the callers can pass records on.
+  std::deque<GatheredReads> waiting_reads_;
+  uint64_t read_bytes_ = 0;
   std::vector<LogPosition> damaged_at_start_;
   absl::Status fault_;
   uint64_t appended_records_ = 0, appended_bytes_ = 0, syncs_ = 0;

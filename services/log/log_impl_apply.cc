@@ -241,17 +241,36 @@ void LogImpl::Read(LogPosition position, uint32_t length, ReadDone done) {
 
 void LogImpl::StartReads() {
   for (GatheredReads& reads : std::exchange(gathered_, {})) {
-    RunOn(
-        env_.ReaderOf(reads.what.segment.base), [cold = cold_, what = reads.what] { return cold->ReadRecords(what); },
-        [this, reads = GatheredReads{reads.what, std::move(reads.done)}](std::vector<absl::StatusOr<common::SharedBytes>> results) mutable {
-          for (size_t i = 0; i < results.size(); ++i) {
-            if (results[i].ok()) std::move(reads.done[i])(std::move(results[i]));
-            else repairer_.OnFailedRead(reads.what.segment, reads.what.places[i], results[i].status(), std::move(reads.done[i]));
-          }
-          reads_under_way_ -= std::ssize(results);
-          MaybeFinishStop();
-        });
+    // Object storage is slow enough by itself, and must not hold up the reads of the disk.
+    if (&env_.ReaderOf(reads.what.segment.base) != &env_.reader) StartRead(std::move(reads), 0);
+    else waiting_reads_.push_back(std::move(reads));
   }
+  StartWaitingReads();
+}
+
+void LogImpl::StartWaitingReads() {
+  constexpr uint64_t kMostReadBytes = 8 << 20;
+  for (; !waiting_reads_.empty() && read_bytes_ < kMostReadBytes; waiting_reads_.pop_front()) {
+    uint64_t bytes = 0;
+    for (const ColdReader::Neighbours::Place& place : waiting_reads_.front().what.places) bytes += place.length;
+    StartRead(std::move(waiting_reads_.front()), bytes);
+  }
+}
+
+void LogImpl::StartRead(GatheredReads reads, uint64_t counted_bytes) {
+  read_bytes_ += counted_bytes;
+  RunOn(
+      env_.ReaderOf(reads.what.segment.base), [cold = cold_, what = reads.what] { return cold->ReadRecords(what); },
+      [this, counted_bytes, reads = GatheredReads{reads.what, std::move(reads.done)}](std::vector<absl::StatusOr<common::SharedBytes>> results) mutable {
+        for (size_t i = 0; i < results.size(); ++i) {
+          if (results[i].ok()) std::move(reads.done[i])(std::move(results[i]));
+          else repairer_.OnFailedRead(reads.what.segment, reads.what.places[i], results[i].status(), std::move(reads.done[i]));
+        }
+        reads_under_way_ -= std::ssize(results);
+        read_bytes_ -= counted_bytes;
+        StartWaitingReads();
+        MaybeFinishStop();
+      });
 }
 
 }  // namespace fulmar::log

@@ -252,7 +252,6 @@ def _(context):
 def _(context):
     server = LimitedServer(f"--as={512 << 20}", context).start()
     server.ctl("topic", "create", "t")
-    check("caches_reduced" in server.text(), "the server does not say that it has reduced its caches")
 
     def send(_):
         stored = 0
@@ -265,6 +264,7 @@ def _(context):
         stored = sum(threads.map(send, range(64)))
     check(server.is_alive(), server.text()[-500:])
     check(stored >= 64, f"only {stored} were stored")
+    check("caches_reduced" in server.text(), "the server does not say that it has reduced its caches")
 
 
 @case("a disk with sectors of 16 KiB keeps what was acknowledged")

@@ -19,6 +19,7 @@
 #include "services/broker/groups/removed_messages.h"
 #include "services/common/base/errors.h"
 #include "services/common/monitoring/log.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
 
 namespace fulmar::broker {
@@ -724,9 +725,10 @@ void Delivery::NoteUnreadable(Subscription& subscription) {
 // Never delivered as garbage and never forgotten: it stays in the lag, and is tried again now and then (a replica may have mended it).
 void Delivery::Quarantine(const TakenMessage& taken, int64_t now_ms, const absl::Status& why) {
   SubscribedQueue& queue = *taken.queue;
-  queue.progress.Release(taken.offset, now_ms, now_ms + absl::ToInt64Milliseconds(context_.options.unreadable_retry),
-                         GroupQueue::OldHandle::kKeep);
+  const absl::Duration pause = IsShortage(why) ? absl::Seconds(1) : context_.options.unreadable_retry;
+  queue.progress.Release(taken.offset, now_ms, now_ms + absl::ToInt64Milliseconds(pause), GroupQueue::OldHandle::kKeep);
   changes_.Changed(queue);
+  if (IsShortage(why)) return;  // the process reports it, and the disk is not to blame
   NoteUnreadable(queue.subscription);
   FULMAR_LOG_EVERY(absl::Seconds(1), kError, "message_unreadable",
                    {{"shard", context_.options.name},

@@ -11,6 +11,7 @@
 #include "services/broker/groups/group_start.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/shortage.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 
@@ -269,6 +270,7 @@ void Pulls::Finish(uint64_t id) {
         break;
       }
       if (!allowed.ok()) return Fail(it, allowed);
+      if (IsShortage(message.status())) return Fail(it, errors::TooManyRequests(message.status().message()));
       context_.observer().OnUnreadable();
       return Fail(it, errors::InternalServerError(absl::StrCat("message ", delivered.offset, " cannot be read: ", message.status().message())));
     }

@@ -8,6 +8,7 @@
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/state/message_retries.h"
+#include "services/common/base/shortage.h"
 
 namespace fulmar::broker {
 namespace {
@@ -102,7 +103,7 @@ void RetryFinder::Note(Search& search, Place place, const absl::StatusOr<common:
     if (source.topic != reader.topic_name()) return;
     found = {.message_group = message->group_hash, .takers = TakersOf(*message, reader.takers)};
   } else if (!absl::IsNotFound(message.status())) {  // what is gone ends when it is taken, by any reader
-    context_.observer().OnUnreadable();
+    if (!IsShortage(message.status())) context_.observer().OnUnreadable();
     const int64_t later_ms = context_.NowMs() + absl::ToInt64Milliseconds(context_.options.unreadable_retry);
     search.anew_ms = std::min(search.anew_ms, later_ms);
     return;

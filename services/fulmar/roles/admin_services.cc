@@ -46,9 +46,8 @@ admin::v1::ServiceStatus OwnRow(Role service, const Process& process) {
   admin::v1::ServiceStatus row = ServiceRow(NameOf(service), process, health);
   if (process.has_peers() && service != Role::kRegistry) return row;  // One row tells what concerns the whole process.
   for (const v2edge::Refusals::Run& run : process.refusals().Lasting()) *row.add_refusals() = RefusalProto(run);
-  if (!health.ok()) return row;
   const std::vector<Process::Warning> warnings = process.Warnings();
-  row.set_problem(Process::TextOf(warnings));
+  if (health.ok()) row.set_problem(Process::TextOf(warnings));
   for (const Process::Warning& one : warnings) *row.add_causes() = admin::MakeCause(one.reason, one.detail, one.issuer);
   return row;
 }

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "services/common/base/shortage.h"
 #include "services/log/format/coding.h"
 #include "services/log/storage/recovery.h"
 
@@ -74,8 +75,8 @@ void LogReplacer::Write() {
 }
 
 void LogReplacer::OnWritten(absl::Status status) {
-  if (absl::IsResourceExhausted(status) && !stopped_) {
-    on_no_space_();
+  if (IsFullOrShort(status) && !stopped_) {
+    if (!IsShortage(status)) on_no_space_();
     env_.shard.After(options_.space_retry_interval, Guarded([this] { Write(); }));
     return;
   }

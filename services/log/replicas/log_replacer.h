@@ -47,7 +47,7 @@ class LogReplacer : private OwnedTasks {
               absl::AnyInvocable<void()> on_no_space);
 
   // While nobody else uses writer, readers or segments. `state`: to be stored with the new log. `done`: as
-  // SegmentWriter::Replace(), and ResourceExhausted only after Stop().
+  // SegmentWriter::Replace(), and errors that are not final only after Stop().
   void Replace(RaftState state, const BeginOffer& offer, absl::AnyInvocable<void(absl::Status)> done);
   bool busy() const { return done_ != nullptr; }
   // From here on a full disk is not waited for.

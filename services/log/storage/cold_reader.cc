@@ -92,6 +92,8 @@ void ColdReader::ForgetAll() {
 }
 
 bool ColdReader::Neighbours::Takes(LogPosition segment_base, LogPosition position) const {
+  // Many callers may want the same large record, and each gets a copy.
+  if (position <= places.back().position && std::ssize(places) * places.back().length > kNearBytes) return false;
   const size_t most = ComesRightAfter(places.back(), position) ? kMostInOneRun : kMostNeighbours;
   return segment_base == segment.base && places.size() < most && std::abs(position.value - places.front().position.value) < kNearBytes;
 }

@@ -12,7 +12,7 @@ from greedy_client import MESSAGING, GreedyClient, Refused, field
 from scenario import scenario
 
 MIB = 1 << 20
-# What `ulimit -v` leaves: a server without work has mapped 280 MiB and uses 40 MiB of them.
+# What `ulimit -v` leaves: a server without work has mapped 320 MiB and uses 45 MiB of them.
 ADDRESS_SPACE = 512 * MIB
 MOST_RESIDENT = 256 * MIB  # as small a container as the chart makes
 TIMES = 10  # the latency may be so many times the usual one
