@@ -100,10 +100,10 @@ absl::Status Process::Bind() {
 }
 
 absl::Status Process::FitToLimits(common::GrpcServerOptions& server) {
-  constexpr int kThreadsBesideLoops = 28;  // about so many has a peer with users
+  const int threads = server.loops + (has_peers() ? 45 : 28);  // about so many are still to be started
   const KeptLogs logs = {.shard = role_ == Role::kStandalone || role_ == Role::kBroker,
                          .offset = role_ == Role::kStandalone || role_ == Role::kOffset};
-  const int64_t memory = common::MemoryLimitBytes(kThreadsBesideLoops + server.loops);
+  const int64_t memory = common::MemoryLimitBytes(threads);
   FULMAR_ASSIGN_OR_RETURN(const std::string shrunk, FitIntoMemory(memory, logs, config_.options()));
   if (!shrunk.empty()) FULMAR_LOG(kInfo, "caches_reduced", {{"memory_limit_bytes", memory}, {"to", shrunk}});
   server.max_held_bytes = ClientMemoryBytes(options_.server);
