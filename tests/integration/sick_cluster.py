@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import pathlib
 import shutil
 import subprocess
 import threading
@@ -21,20 +22,20 @@ CLIENT_TIMEOUT = 3  # seconds, as in the official clients
 
 
 class SickPeer(Server):
-    def __init__(self, context: Context, machine: RemoteMachine, flags: Sequence[str]) -> None:
+    def __init__(self, context: Context, machine: RemoteMachine, flags: Sequence[str], older: str | None) -> None:
+        self.programs = pathlib.Path(older or context.bin)
         self.machine, self.slowness = machine, context.dir / f"slow-{machine.number}"
         environment = {
             "LD_PRELOAD": str(ROOT / "build/release/bin/libfulmar_failing_sync.so"),
             "FULMAR_SLOW_SYNC": str(self.slowness),
             "FULMAR_FAILING_SYNC_DIR": str(context.dir),
-            "FULMAR_SECURITY_OPEN": "true",
-        }
+        } | ({} if older else {"FULMAR_SECURITY_OPEN": "true"})
         super().__init__(context, *flags, environment=environment, endpoint=f"{machine.host}:8081")
         self.endpoint, self.metrics = self.listen, f"{machine.host}:9464"
 
     def command(self) -> list[str]:
         places = ["--listen", self.listen, "--metrics", self.metrics, f"--http.listen={self.machine.host}:9481"]
-        program = [str(self.context.bin / "fulmar"), self.role, "--data", str(self.data)]
+        program = [str(self.programs / "fulmar"), self.role, "--data", str(self.data)]
         return [*self.machine.enter, *program, *places, *self.flags]
 
     def slow_down(self, least_ms: int, most_ms: int) -> None:
@@ -47,9 +48,11 @@ class SickPeer(Server):
 
 
 class SickCluster:
-    """Its first peer leads both logs. The proxy knows the first three peers."""
+    """Its first peer leads both logs. The others run the programs in `older`, if given. The proxy knows three."""
 
-    def __init__(self, context: Context, size: int = 3, *, tls: bool = False, flags: Sequence[str] = ()) -> None:
+    def __init__(
+        self, context: Context, size: int = 3, *, tls: bool = False, flags: Sequence[str] = (), older: str | None = None
+    ) -> None:
         proxy = Proxy(context.dir)
         if proxy.program is None or shutil.which("iptables") is None:
             raise Skip("it needs HAProxy and iptables: tools/install-deps http faults")
@@ -62,7 +65,9 @@ class SickCluster:
         hosts = [machine.host for machine in machines]
         peers = ",".join(f"{machine.number}@{machine.host}:8081" for machine in machines)
         flags = [*SMALL_SEGMENTS, "--peers", peers, *(certificate_flags(context, hosts) if tls else ()), *flags]
-        self.peers = [SickPeer(context, machine, flags).launch() for machine in machines]
+        self.peers = [
+            SickPeer(context, machine, flags, older if machine.number > 1 else None).launch() for machine in machines
+        ]
         self.first, self.last = self.peers[0], self.peers[-1]
         context.stack.callback(proxy.close)
         proxy.write(hosts[:3])

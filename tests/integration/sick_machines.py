@@ -9,6 +9,7 @@ import time
 
 from changing_members import SECONDS, with_tls
 from harness import SMALL_SEGMENTS, Server, case, check, free_address, port_of, same, until
+from released_programs import released_folder
 from sick_cluster import Load, SickCluster
 
 
@@ -59,6 +60,24 @@ def _(context):
         await_recovery(cluster, load, usual)
         check_is_named(cluster, "replica_slow_disk", "slow disk", "fulmar_replication_slow_disk")
         check_recovers_without_election(cluster)
+
+
+@case(
+    "sick machines: beside peers of 0.4.0, a leader stays while it is well, and hands over when it is slow",
+    sanitized=False,
+    older=True,
+)
+def _(context):
+    cluster = SickCluster(context, flags=["--offset.first_format_version=4"], older=released_folder("98815aa8"))
+    with Load(body_bytes=200) as load:
+        usual = load.usual_rate()
+        time.sleep(8)  # By now, it would have blamed its network for the echoes that they refuse.
+        check("leader_hands_over" not in cluster.first.text(), "it has handed over")
+
+        cluster.first.slow_down(1500, 1500)
+
+        await_recovery(cluster, load, usual)
+        cluster.first.mend()
 
 
 @case("sick machines: nobody hands over when all disks are slow", sanitized=False)
