@@ -567,7 +567,7 @@ void LogImpl::Tick() {
   if (has_peers_ && !stopped_) {
     own_vitals_.SetDamaged(repairer_.IsStuck());
     own_vitals_.SetShort(!space_.shortage().ok());
-    own_vitals_.Tick();
+    own_vitals_.Tick(ClearlySlowWrite(Replicas()));
     HandOverIfAiling();
     RenewLease();
     FollowBegin();

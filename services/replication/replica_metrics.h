@@ -12,7 +12,7 @@
 namespace fulmar {
 
 // What a leader knows of each replica of its log, itself included: how much it lacks, and its disk. Other replicas show
-// nothing, so each replica has one series. Threads: one.
+// only the state of their own network, so each replica has one series. Threads: one.
 class ReplicaMetrics {
  public:
   ReplicaMetrics(common::Metrics& metrics, std::string log_name) : metrics_(metrics), log_name_(std::move(log_name)) {}

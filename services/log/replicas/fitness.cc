@@ -53,9 +53,10 @@ void JudgeFitness(ReplicaGroup& group, uint64_t room_to_lead) {
   for (ReplicaState& replica : group.replicas) replica.ailment = AilmentOf(replica, group, room);
   if (group.leader != group.own) return;
 
-  // Among those that are well, one that is about to have an ailment comes last.
-  const auto rank = [room](const ReplicaState& one) {
-    const bool is_calm = !one.vitals.writes_slowly && one.vitals.unreached == absl::ZeroDuration();
+  // Among those that are well, one that is about to have an ailment comes last. A follower does not call its disk slow
+  // while that of its leader is as slow.
+  const auto rank = [room, slow = ClearlySlowWrite(group)](const ReplicaState& one) {
+    const bool is_calm = one.vitals.write_time <= slow && one.vitals.unreached == absl::ZeroDuration();
     return std::tuple(one.ailment == Ailment::kNone, !one.disk.full, HasRoom(one, 2 * room), is_calm, one.matched);
   };
   const ReplicaState* best = nullptr;
@@ -64,6 +65,14 @@ void JudgeFitness(ReplicaGroup& group, uint64_t room_to_lead) {
     if (best == nullptr || rank(*best) < rank(replica)) best = &replica;
   }
   group.successor = best == nullptr ? 0 : best->id;
+}
+
+absl::Duration ClearlySlowWrite(const ReplicaGroup& group) {
+  absl::Duration fastest = absl::InfiniteDuration();
+  for (const ReplicaState& other : group.replicas) {
+    if (other.id != group.own && other.voter && other.active) fastest = std::min(fastest, other.vitals.write_time);
+  }
+  return fastest == absl::InfiniteDuration() ? absl::ZeroDuration() : kClearly * fastest;
 }
 
 Ailment AilmentToFlee(const ReplicaGroup& group) {

@@ -16,6 +16,9 @@ namespace fulmar::log {
 // bytes of free space, beside what it keeps for cleaning; 0: space does not count.
 void JudgeFitness(ReplicaGroup& group, uint64_t room_to_lead);
 
+// Returns the time from which a write of this replica is clearly slower than those of the fastest other voter.
+absl::Duration ClearlySlowWrite(const ReplicaGroup& group);
+
 // Returns the ailment for which this replica should hand over to `group.successor` now, or kNone.
 Ailment AilmentToFlee(const ReplicaGroup& group);
 

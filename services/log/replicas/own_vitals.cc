@@ -36,14 +36,14 @@ void OwnVitals::Set(Symptom symptom, bool is_present) {
   }
 }
 
-void OwnVitals::Tick() {
+void OwnVitals::Tick(absl::Duration slow_from) {
   const absl::Duration under_way = timer_->UnderWay();
   const std::optional<absl::Duration> ended = std::exchange(last_took_, std::nullopt);
   vitals_.write_time = std::max(slowest_, under_way);
 
   // Two election timeouts of slow writes make the disk slow, and as many of fast ones make it well again.
   const int64_t enough = 2 * kTickWithWrite * options_.election_ticks;
-  const bool is_slow = std::max(under_way, ended.value_or(under_way)) >= kSlowWrite;
+  const bool is_slow = std::max(under_way, ended.value_or(under_way)) >= std::max(slow_from, kSlowWrite);
   const int64_t change = is_slow ? kTickWithWrite : ended.has_value() ? -kTickWithWrite : -kIdleTick;
   slowness_ = std::clamp<int64_t>(slowness_ + change, 0, enough);
   if (slowness_ == 0 || slowness_ == enough) vitals_.writes_slowly = slowness_ > 0;

@@ -49,7 +49,8 @@ class OwnVitals {
   void Set(Symptom symptom, bool is_present);
   void SetDamaged(bool is_damaged) { vitals_.damaged = is_damaged; }
   void SetShort(bool is_short) { vitals_.is_short = is_short; }
-  void Tick();
+  // A write is slow only if it takes at least `slow_from`.
+  void Tick(absl::Duration slow_from);
 
   // As of the last tick.
   const Vitals& vitals() const { return vitals_; }
