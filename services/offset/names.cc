@@ -54,6 +54,12 @@ PlanResult AndMore(PlanResult planned) {
 
 bool IsNothing(const PlanResult& planned) { return planned.ok() && !planned->has_value(); }
 
+// A topic that comes back under another name leaves a deletion that has only its old one, so no client creates that.
+bool MustNoteName(const OffsetState& state, const std::string& name) {
+  return state.format_version() >= kFormatWithSafeDefaults && state.FindTopic(name) == nullptr &&
+         !state.RemembersPurgeOfTopic(name);
+}
+
 std::string KindText(DeletedRef::Kind kind) { return kind == DeletedRef::kTopic ? "topic" : "group"; }
 
 std::string StartOrGiveUp(const std::string& shard) {
@@ -249,6 +255,12 @@ PlanResult Names::BringBack(const Definition& hidden, index::Undeletion& request
   if (holder == nullptr) {
     if (PlanResult wait = AwaitFree(kKind, back.name); !IsNothing(wait)) return wait;
     if (PlanResult first = Prepare(back, request.what, counters); !IsNothing(first)) return AndMore(std::move(first));
+    const std::string& left = request.what.name;
+    if (kKind == Ref::kTopic && back.name != left && MustNoteName(host_.state, left)) {
+      const Deletion note{.version = host_.new_version(counters), .last_name = left};
+      return AndMore(Planned{log::RecordType::kTopicDefinitionDeleted,
+                             Encode(DeletionRecord{.counters = counters, .again = true, .deletion = note})});
+    }
     back.version = host_.new_version(counters);
     return RecordOf(hidden.name, back, counters);
   }

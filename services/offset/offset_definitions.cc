@@ -141,8 +141,8 @@ bool OffsetCore::RunDefinition(DefinitionRequest request, DefinitionCounters& co
   const bool ends_group = planned.type == log::RecordType::kGroupDefinitionDeleted || planned.type == log::RecordType::kGroupDefinitionRenamed;
   uint32_t topic_id = 0;
   if (ends_group) groups_being_deleted_.insert(name);
-  if (planned.type == log::RecordType::kTopicDefinitionDeleted) {
-    topic_id = state_.FindTopic(name)->topic_id;
+  if (const TopicDefinition* const topic = state_.FindTopic(name); topic != nullptr && planned.type == log::RecordType::kTopicDefinitionDeleted) {
+    topic_id = topic->topic_id;
     topics_being_deleted_.insert(topic_id);
   }
 

@@ -33,6 +33,9 @@ std::unique_ptr<index::KvStore::Iterator> RowsOfKind(const index::KvStore& kv, c
   return kv.Scan(prefix, index::PrefixEnd(prefix));
 }
 
+// Such a deletion has deleted nothing: its topic has come back under another name.
+bool HasOnlyLastName(const Deletion& deletion) { return deletion.name.empty(); }
+
 // Of index::ShardProgressKey(): it follows the names of shard and group.
 uint32_t TopicOfProgressKey(std::string_view key) {
   const size_t at = key.find('\0', key.find('\0') + 1) + 1;
@@ -73,7 +76,7 @@ absl::Status OffsetState::Load() {
   for (const char kind : kAllKinds) FULMAR_RETURN_IF_ERROR(LoadRows(*RowsOfKind(kv_, kind)));
   // The process may have ended before their progress and subscriptions were gone.
   for (const auto& [version, deletion] : deletions_) {
-    if (deletion.value.kind != Deletion::Kind::kTopic) continue;
+    if (deletion.value.kind != Deletion::Kind::kTopic || HasOnlyLastName(deletion.value)) continue;
     SweepLater(deletion.value.topic_id);
     if (!HasTopicId(deletion.value.topic_id)) subscriptions_.VoidTopic(deletion.value.topic_id, deletion.position);
   }
@@ -261,7 +264,7 @@ std::vector<DefinitionEvent> OffsetState::Events(uint64_t since_version) const {
   for (const auto& [name, topic] : topics_) events.push_back(EventOf(topic.value));
   for (const auto& [name, group] : groups_) events.push_back(EventOf(group.value));
   for (auto it = deletions_.upper_bound(since_version); it != deletions_.end(); ++it) {
-    events.push_back(EventOf(it->second.value));
+    if (!HasOnlyLastName(it->second.value)) events.push_back(EventOf(it->second.value));
   }
   std::sort(events.begin(), events.end(),
             [](const DefinitionEvent& a, const DefinitionEvent& b) { return VersionOf(a) < VersionOf(b); });

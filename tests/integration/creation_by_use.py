@@ -1,5 +1,6 @@
 """Who creates a topic or group by using its name, and that nobody brings a deleted topic back in that way."""
 
+import itertools
 import json
 import shutil
 
@@ -193,12 +194,15 @@ def _(context):
             until(lambda user=user: "'OK'" in send(user, "t"), 10, "a send to the new topic")
 
 
-@case("creation by use: a deleted topic stays deleted after its purge, also through a restart and a new index")
+@case("creation by use: a deleted topic stays deleted after its purge or a renaming, also with a new index")
 def _(context):
-    server = context.server(HTTP, "--definitions.keep_deleted=1s")
+    server = context.server(HTTP)
     server.ctl("group", "create", "g")
-    server.ctl("send", "t", "gone")
-    server.ctl("topic", "delete", "t")
+    for topic in ("t", "u"):
+        server.ctl("send", topic, "old")
+        server.ctl("topic", "delete", topic)
+    server.ctl("topic", "undelete", "u", "--as", "renamed")
+    server.ctl("topic", "purge", "t")
     until(lambda: "topic_purged_here" in server.text(), 30, "the shard hears of the purge")
 
     for loses_index in (False, True):
@@ -206,10 +210,11 @@ def _(context):
         if loses_index:
             shutil.rmtree(server.data / "offset" / "index")
         server.start()
-        for name, use in USES_OF_TOPICS.items():
-            refusal = use(User(server, "maker"), "t")
-            check("fulmarctl topic create t" in refusal and "undelete" not in refusal, name, refusal)
-    same(names(server, "topic"), set())
+        for topic, (name, use) in itertools.product(("t", "u"), USES_OF_TOPICS.items()):
+            refusal = use(User(server, "maker"), topic)
+            check(f"fulmarctl topic create {topic}" in refusal and "undelete" not in refusal, name, refusal)
+    same(names(server, "topic"), {"renamed"})
+    same([one["body"] for one in server.receive("renamed", "g", 1)], ["old"])
 
 
 @case("creation by use: a registry with direct routes creates no topic for a classic send that the shard will refuse")
