@@ -292,7 +292,7 @@ void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem
 void LookAtAccess(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
   std::set<std::string> open;
   for (const ServiceStatus& process : status.services()) {
-    if (process.open()) open.insert(process.endpoint());
+    if (process.open()) open.insert(process.endpoint().empty() ? "the one that answers" : process.endpoint());
   }
   if (!open.empty()) problems.push_back(MakeProblem("open_to_everybody", {{"endpoints", absl::StrJoin(open, ", ")}}));
 }

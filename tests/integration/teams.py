@@ -263,6 +263,11 @@ def _(context: Context) -> None:
     audited = {event["method"].rpartition("/")[2] for event in api("GetAccess")["events"] if event["user"] == "team"}
     check({"UpdateGroup", "DeleteTopic", "RetryDeadLetters", "ResetGroupOffset"} <= audited, audited)
 
+    ctl("topic create invoices-asia")
+    check("invoices-asia" in server.run_ctl(*user, "doctor").stdout, "the doctor names a topic that nobody reads")
+    api("CreateSubscription", group="rival-readers", topic="invoices-asia")
+    until(lambda: "invoices-asia" not in server.run_ctl(*user, "doctor").stdout, 30, "it counts the other team's group")
+
 
 @case("teams: managing gives no message and no topic that the user has no right to, and denials win", gate=True)
 def _(context: Context) -> None:

@@ -225,11 +225,13 @@ void LookForReaders(Session& session, Findings& findings) {
                     "give each process an instance name of its own"});
     }
   }
+  const bool may_miss_readers = SeesOnlyOwnGroups(session);
   std::vector<std::string> unread;
   for (const admin::v1::Topic& topic : topics->topics()) {
     const bool own = topic.name().starts_with('%');  // dead letters
     const bool read = std::any_of(readers->begin(), readers->end(), [&topic](const Reader& reader) { return reader.topics.contains(topic.name()); });
-    if (!own && !read) unread.push_back(topic.name());
+    if (own || read || (may_miss_readers && GroupsOfOtherTeams(session, topic.name()).value_or(0) > 0)) continue;
+    unread.push_back(topic.name());
   }
   if (unread.empty()) return findings.Add({Verdict::kGood, "every topic has a consumer group"});
   const size_t all = unread.size();
