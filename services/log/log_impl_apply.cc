@@ -160,6 +160,8 @@ void LogImpl::ReadForApply() {
 void LogImpl::OnReadForApply(absl::StatusOr<ColdReader::Run> run) {
   const bool awaits_repair = absl::IsDataLoss(run.status()) && has_peers_;
   if (awaits_repair) repairer_.Suspect(next_apply_.position);
+  // No copy will come of entries that the leader has removed, and the replay cannot pass them.
+  if (awaits_repair && next_apply_.position < leader_begin_ && repairer_.IsStuck()) repairer_.GiveUp(run.status());
   const bool may_pass = awaits_repair || absl::IsUnavailable(run.status());
   if (may_pass && !stopping_) {
     FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "replay_waits", {{"shard", options_.shard_name}, {"error", run.status()}});

@@ -220,6 +220,18 @@ TEST_F(LogRepairTest, AMissingFileIsBeyondRepairAndItsRecordsDoNotCountAsRemoved
   EXPECT_TRUE(Node(second).Stats().beyond_repair);
 }
 
+TEST_F(LogRepairTest, AReplayThatMeetsDamageWhichTheOthersHaveRemovedIsBeyondRepair) {
+  Fill();
+  FlipRecord(second, 3);
+  Node(second).StopAndClose();
+  for (const uint64_t id : {leading, third}) Node(id).RemoveSegmentsBelow(places[kRecords / 2].position);
+
+  ASSERT_EQ(TryStart(second), absl::OkStatus());
+  scheduler.RunFor(absl::Seconds(15));
+
+  EXPECT_TRUE(Node(second).Stats().beyond_repair);
+}
+
 TEST_F(LogRepairTest, ADiskThatDoesNotKeepTheRepairIsBeyondIt) {
   Fill();
   FlipRecord(second, 3);

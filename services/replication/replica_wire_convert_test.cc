@@ -78,6 +78,8 @@ class ReplicaWireTest : public ::testing::Test {
       chunk->set_applied(Number());
       chunk->set_last(Below(2) == 0);
       chunk->set_far_segments(Below(2) == 0);
+      chunk->set_frames_from(Number());
+      chunk->set_frames_at(Number());
       chunk->set_checksum(static_cast<uint32_t>(Number()));
       chunk->set_rows(Bytes(Below(2) == 0 ? 10 : 10'000));
     }
@@ -142,6 +144,8 @@ v1::ReplicaMessage ToProto(const Sender& from, const log::ReplicaMessage& in) {
     to->set_applied(chunk.applied.value);
     to->set_last(chunk.last);
     to->set_far_segments(chunk.far_segments);
+    to->set_frames_from(chunk.frames_from.value);
+    to->set_frames_at(chunk.frames_at.value);
     to->set_checksum(chunk.checksum);
     to->set_rows(std::string(chunk.rows.view()));
   }

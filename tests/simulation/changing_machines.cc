@@ -88,7 +88,7 @@ void Cluster::RemoveOffset(uint64_t id) {
 }
 
 // The old machine is lost at once, or runs until it is no member any more.
-void Cluster::BeginToReplaceOffset() {
+void Cluster::BeginToReplaceOffset(uint64_t id) {
   if (new_offset_ != 0) return;
   // The two that are left can elect a leader only if they have a log, and know that the last replacement is over.
   const auto is_settled = [this](Machine* machine) {
@@ -96,7 +96,7 @@ void Cluster::BeginToReplaceOffset() {
     return group && group->has_log && std::ranges::equal(group->replicas, offsets_, {}, &log::ReplicaState::id) &&
            std::ranges::all_of(group->replicas, &log::ReplicaState::voter);
   };
-  old_offset_ = offsets_[Below(offsets_.size())];
+  old_offset_ = id != 0 ? id : offsets_[Below(offsets_.size())];
   if (Below(2) == 0 && std::ranges::all_of(Offsets(), is_settled)) RemoveOffset(old_offset_);
   new_offset_ = offsets_.emplace_back(next_offset_++);
   world_.machines[new_offset_] = std::make_unique<OffsetMachine>(world_, new_offset_, std::vector<uint64_t>{});

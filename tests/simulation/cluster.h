@@ -71,13 +71,14 @@ class Cluster {
   OffsetMachine* OffsetLeader();
   std::optional<log::ReplicaGroup> ReplicasAt(Machine& machine);
   void RemoveOffset(uint64_t id);
-  void BeginToReplaceOffset();
+  void BeginToReplaceOffset(uint64_t id = 0);  // 0: any
   void GoOnReplacingOffset();
   void AwaitMachines();
   void FlipBit();
   void FlipBitInRecord();
   void DamageIndexOf(Machine& machine);
   void DamageAnIndex();
+  void ReplaceIfBeyondRepair(uint64_t id);
   void AwaitRepairs();
   void RunWatched(absl::Duration time);
   void FreezeInElection();

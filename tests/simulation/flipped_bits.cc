@@ -101,15 +101,32 @@ void Cluster::DamageAnIndex() {
   DamageIndexOf(*std::next(world_.machines.begin(), static_cast<int64_t>(Below(world_.machines.size())))->second);
 }
 
+// A real process that gives its log up leaves the others, and gets a new copy.
+void Cluster::ReplaceIfBeyondRepair(uint64_t id) {
+  world_.scheduler.RunFor(world_.pace * absl::Seconds(10));  // It may just have started.
+  Machine& machine = *world_.Find(id);
+  if (!machine.running() || !machine.kv->damage().ok() || machine.Ask().fault.ok()) return;
+  if (std::ranges::contains(offsets_, id)) {
+    BeginToReplaceOffset(id);
+    AwaitMachines();
+  } else if (std::ranges::contains(brokers_, id)) {
+    damaged_ = id;
+    ReplaceMember();
+  }
+}
+
 // The scrub of an index finds what nobody has read.
 void Cluster::AwaitRepairs() {
   for (const auto& [id, machine] : world_.machines) machine->kv->Scan("", "\xff");
   absl::Status damage;
-  AwaitCalm("all damage is repaired", world_.pace * absl::Seconds(30), [&] {
-    damage = absl::OkStatus();
+  const absl::Duration late = world_.clock.Steady() + world_.pace * absl::Seconds(30);
+  AwaitCalm("all damage is repaired", world_.pace * absl::Minutes(2), [&] {
     for (const auto& [id, machine] : world_.machines) {
-      damage.Update(machine->kv->damage());
+      damage = machine->kv->damage();
       if (!machine->log_name().empty()) damage.Update(ScanWholeLog(*machine));
+      if (damage.ok()) continue;
+      if (world_.clock.Steady() >= late) ReplaceIfBeyondRepair(id);
+      break;
     }
     return damage.ok();
   });

@@ -201,7 +201,8 @@ TEST(FileErrorTest, NamesCallPathAndErrno) {
   EXPECT_EQ(FileError(EEXIST, "a", "b").code(), absl::StatusCode::kAlreadyExists);
   EXPECT_EQ(FileError(EACCES, "a", "b").code(), absl::StatusCode::kPermissionDenied);
   EXPECT_EQ(FileError(EROFS, "a", "b").code(), absl::StatusCode::kPermissionDenied);
-  EXPECT_EQ(FileError(EMFILE, "a", "b").code(), absl::StatusCode::kUnknown);
+  EXPECT_EQ(FileError(EMFILE, "a", "b").code(), absl::StatusCode::kUnavailable);
+  EXPECT_EQ(FileError(ELOOP, "a", "b").code(), absl::StatusCode::kUnknown);
   EXPECT_EQ(FileError(EIO, "fdatasync", "/d/f").message(), "fdatasync /d/f: Input/output error (5)");
 }
 
