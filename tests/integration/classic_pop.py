@@ -82,7 +82,7 @@ def _(context):
     server.ctl("topic", "describe", "%POP%gaf63da4c8601e926taf63e94c860202a3")  # the name is stored, so it must stay
     for end in (
         lambda: set_mode(server, "g", "t", "PULL"),
-        lambda: server.ctl("topic", "delete", "t", "--force", "--purge"),
+        lambda: (server.ctl("topic", "delete", "t", "--force", "--purge"), server.ctl("topic", "create", "t")),
         lambda: server.ctl("group", "delete", "g", "--force"),
     ):
         for group, topic in (("g", "t"), ("h", "u")):

@@ -435,6 +435,7 @@ def _(context):
         neighbour = PushConsumer(agent, server.endpoint, "g", {"t": "*"})
         PushConsumer(agent, server.endpoint, "g", {"t": "*"}).stop()
         server.ctl("topic", "delete", "t", "--force", "--purge")
+        server.ctl("topic", "create", "t")
         server.ctl("send", "t", "first")
         same(bodies(delivered(neighbour, 1)), ["first"])
         neighbour.stop()

@@ -40,6 +40,7 @@ def _(context):
             consumers[count] = Client(agent, "pull", server.endpoint, subscriptions={topic: "*"})
             polled(consumers[count], 5)
             server.ctl("topic", "delete", "--force", "--purge", topic)
+            server.ctl("topic", "create", topic)
             stored(Producer(agent, server.endpoint), [message(topic, i) for i in range(count)])
 
         for count, consumer in consumers.items():

@@ -214,6 +214,7 @@ def topic_anew(c):
     c.stop()
     c.send("x", "y")
     c.ctl("topic", "delete", c.topic, "--force", "--purge")
+    c.ctl("topic", "create", c.topic)
     c.send("a", "b")
     c.start()
     c.expect("a", "b")
