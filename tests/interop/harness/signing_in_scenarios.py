@@ -210,7 +210,7 @@ def documented_program_checks_the_authority(c):
     check_authority(c, [section_of(c)])
 
 
-@scenario({"python"}, gate=("standalone",), **SECURE)
+@scenario({"python"}, **SECURE)
 def documented_http_programs_sign_in_over_tls(c):
     """curl, PHP and Ruby refuse a server of another authority, and send and receive with their own."""
     check_authority(c, sections_over_http())
