@@ -577,10 +577,7 @@ bool Cluster::CalmDown() {
   if (channels_ != nullptr) channels_->Settle();
   AwaitCalm("a leader serves", absl::Seconds(30), [this] { return Leader() != nullptr; });
   AwaitMachines();
-  AwaitCalm("a damaged replica is replaced", absl::Minutes(3), [this] {
-    if (damaged_ != 0) ReplaceMember();
-    return damaged_ == 0;
-  });
+  AwaitDamagedReplaced();
   AwaitRepairs();
   AwaitCalm("the topic of the message groups was moved", absl::Seconds(30), [this] { return moved_ || !moving_; });
   AwaitCalm("every send is answered", absl::Seconds(60), [this] {

@@ -78,6 +78,7 @@ class Cluster {
   void FlipBitInRecord();
   void DamageIndexOf(Machine& machine);
   void DamageAnIndex();
+  void AwaitDamagedReplaced();
   void ReplaceIfBeyondRepair(uint64_t id);
   void AwaitRepairs();
   void RunWatched(absl::Duration time);

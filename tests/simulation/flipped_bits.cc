@@ -101,6 +101,13 @@ void Cluster::DamageAnIndex() {
   DamageIndexOf(*std::next(world_.machines.begin(), static_cast<int64_t>(Below(world_.machines.size())))->second);
 }
 
+void Cluster::AwaitDamagedReplaced() {
+  AwaitCalm("a damaged replica is replaced", absl::Minutes(3), [this] {
+    if (damaged_ != 0) ReplaceMember();
+    return damaged_ == 0;
+  });
+}
+
 // A real process that gives its log up leaves the others, and gets a new copy.
 void Cluster::ReplaceIfBeyondRepair(uint64_t id) {
   world_.scheduler.RunFor(world_.pace * absl::Seconds(10));  // It may just have started.
@@ -111,7 +118,7 @@ void Cluster::ReplaceIfBeyondRepair(uint64_t id) {
     AwaitMachines();
   } else if (std::ranges::contains(brokers_, id)) {
     damaged_ = id;
-    ReplaceMember();
+    AwaitDamagedReplaced();
   }
 }
 
@@ -119,16 +126,18 @@ void Cluster::ReplaceIfBeyondRepair(uint64_t id) {
 void Cluster::AwaitRepairs() {
   for (const auto& [id, machine] : world_.machines) machine->kv->Scan("", "\xff");
   absl::Status damage;
-  const absl::Duration late = world_.clock.Steady() + world_.pace * absl::Seconds(30);
-  AwaitCalm("all damage is repaired", world_.pace * absl::Minutes(2), [&] {
+  const auto find_damaged = [&]() -> uint64_t {
     for (const auto& [id, machine] : world_.machines) {
       damage = machine->kv->damage();
       if (!machine->log_name().empty()) damage.Update(ScanWholeLog(*machine));
-      if (damage.ok()) continue;
-      if (world_.clock.Steady() >= late) ReplaceIfBeyondRepair(id);
-      break;
+      if (!damage.ok()) return id;
     }
-    return damage.ok();
+    return 0;
+  };
+  const absl::Duration late = world_.clock.Steady() + world_.pace * absl::Seconds(20);
+  AwaitCalm("all damage is repaired", world_.pace * absl::Seconds(30), [&] {
+    if (const uint64_t id = world_.clock.Steady() >= late ? find_damaged() : 0; id != 0) ReplaceIfBeyondRepair(id);
+    return find_damaged() == 0;
   });
   if (!damage.ok()) world_.history.Problem(damage.ToString());
 }
