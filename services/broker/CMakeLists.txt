@@ -25,7 +25,7 @@ fulmar_library(fulmar_broker HOT
     delivery/delivery_to_takers.cc
     delivery/group_filters.cc
     delivery/hold_backs.cc
-    groups/chosen_starts.cc
+    groups/starts/chosen_starts.cc
     groups/first_lags.cc
     progress/history_check.cc
     progress/topic_readers.cc
@@ -82,7 +82,7 @@ fulmar_library(fulmar_broker HOT
     settle/waiting_retries.cc
     shard_remedy_calls.cc
     members/group_members.cc
-    groups/group_start.cc
+    groups/starts/group_start.cc
     groups/reset_mark.cc
     delivery/member_queues.cc
     members/loan_notes.cc
@@ -115,7 +115,7 @@ fulmar_library(fulmar_broker HOT
     delivery/stored_subscriptions.cc
     members/member_differences.cc
     # Who waits for whom.
-    groups/broadcast_starts.cc
+    groups/starts/broadcast_starts.cc
     groups/group_survey.cc
     base/outdated_deletion.cc
     # Deleted topics and groups.
@@ -130,7 +130,7 @@ fulmar_library(fulmar_broker HOT
     base/channel_writes.cc
     delivery/channel_subscriptions.cc
     delivery/delivery_of_channels.cc
-    groups/channel_start.cc
+    groups/starts/channel_start.cc
     groups/indexed_groups.cc
     retention/carried_channels.cc
     settle/channel_lists.cc
@@ -178,7 +178,7 @@ fulmar_test(group_filters_test SRCS delivery/group_filters_test.cc DEPS fulmar_s
 # Why a group gets no message; planted faults that the checks of invariants must find.
 fulmar_test(hold_backs_test SRCS delivery/hold_backs_test.cc queue/group_queue_checks_test.cc DEPS fulmar_shard_world)
 # Stored subscriptions and their balances, on whole shards.
-fulmar_test(subscriptions_test SRCS delivery/lasting_filters_test.cc delivery/stored_subscriptions_test.cc groups/chosen_starts_test.cc queue/balance_test.cc DEPS fulmar_shard_world)
+fulmar_test(subscriptions_test SRCS delivery/lasting_filters_test.cc delivery/stored_subscriptions_test.cc groups/starts/chosen_starts_test.cc queue/balance_test.cc DEPS fulmar_shard_world)
 
 add_subdirectory(edge)
 add_subdirectory(stream)

@@ -9,7 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/slices.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/progress/claimed_places.h"
 #include "services/broker/shard_impl.h"
 #include "services/broker/state/records.h"

@@ -12,7 +12,7 @@
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/base/store_times.h"
 #include "services/broker/groups/backlog.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/members/member_differences.h"
 #include "services/broker/shard_impl.h"
 #include "services/broker/state/message_ttl.h"

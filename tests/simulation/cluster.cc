@@ -9,7 +9,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "services/broker/state/channel_rows_testing.h"
+#include "services/broker/state/channels/channel_rows_testing.h"
 #include "services/common/base/status.h"
 #include "services/log/format/segment_names.h"
 #include "tests/simulation/offset_link.h"

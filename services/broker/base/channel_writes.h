@@ -10,7 +10,7 @@
 
 #include "absl/container/btree_map.h"
 #include "services/broker/base/shard_context.h"
-#include "services/broker/state/channel_records.h"
+#include "services/broker/state/channels/channel_records.h"
 
 namespace fulmar::broker {
 

@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/name_changes.h"
 #include "services/broker/base/slices.h"
-#include "services/broker/groups/channel_start.h"
+#include "services/broker/groups/starts/channel_start.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/history.h"
 #include "services/common/base/status.h"

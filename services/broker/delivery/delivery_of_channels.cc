@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "services/broker/delivery/delivery.h"
-#include "services/broker/state/message_channel.h"
+#include "services/broker/state/channels/message_channel.h"
 #include "services/broker/state/message_parts.h"
 #include "services/common/base/status.h"
 

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/unnamed_client.h"
 #include "services/broker/groups/backlog.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/queue/ordered_queue.h"
 #include "services/common/base/error_fields.h"
 #include "services/common/base/errors.h"

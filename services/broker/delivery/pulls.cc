@@ -8,7 +8,7 @@
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/base/slices.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/shortage.h"

@@ -4,7 +4,7 @@
 
 #include "services/broker/base/patience.h"
 #include "services/broker/base/slices.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/groups/resumed_progress.h"
 #include "services/common/monitoring/log.h"
 

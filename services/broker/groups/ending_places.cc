@@ -6,7 +6,7 @@
 
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/backlog.h"
-#include "services/broker/groups/broadcast_starts.h"
+#include "services/broker/groups/starts/broadcast_starts.h"
 #include "services/broker/groups/consumers.h"
 
 namespace fulmar::broker {

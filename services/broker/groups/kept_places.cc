@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "services/broker/groups/consumers.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/groups/restored_flights.h"
 #include "services/index/deleted.h"
 

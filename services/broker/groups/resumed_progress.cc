@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/groups/removed_messages.h"
 
 namespace fulmar::broker {

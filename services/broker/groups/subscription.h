@@ -23,7 +23,7 @@
 #include "services/broker/groups/reset_mark.h"
 #include "services/broker/groups/retry_alarm.h"
 #include "services/broker/groups/skipped_messages.h"
-#include "services/broker/groups/subscription_start.h"
+#include "services/broker/groups/starts/subscription_start.h"
 #include "services/broker/groups/succession.h"
 #include "services/broker/groups/suspects.h"
 #include "services/broker/groups/takers.h"

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "services/broker/delivery/stored_subscriptions.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 
 namespace fulmar::broker {
 

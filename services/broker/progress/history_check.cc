@@ -6,7 +6,7 @@
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/dismissals.h"
 #include "services/broker/groups/fallbacks.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/history.h"
 #include "services/common/base/status.h"

@@ -12,7 +12,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
-#include "services/broker/state/channel_records.h"
+#include "services/broker/state/channels/channel_records.h"
 
 namespace fulmar::broker {
 

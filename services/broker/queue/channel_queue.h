@@ -13,7 +13,7 @@
 #include "absl/functional/function_ref.h"
 #include "services/broker/queue/ordered_queue.h"
 #include "services/broker/queue/unread_ages.h"
-#include "services/broker/state/channel_records.h"
+#include "services/broker/state/channels/channel_records.h"
 #include "services/common/threads/long_work.h"
 
 namespace fulmar::broker {

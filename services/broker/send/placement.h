@@ -6,7 +6,7 @@
 
 #include "absl/status/status.h"
 #include "services/broker/base/shard_context.h"
-#include "services/broker/state/message_channel.h"
+#include "services/broker/state/channels/message_channel.h"
 
 // Which messages a topic takes, and into which queue each goes.
 namespace fulmar::broker {

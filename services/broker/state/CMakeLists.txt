@@ -2,9 +2,9 @@
 fulmar_library(fulmar_broker_state HOT
   SRCS
     batch_handle.cc
-    channel_records.cc
-    channel_rows.cc
-    channel_runs.cc
+    channels/channel_records.cc
+    channels/channel_rows.cc
+    channels/channel_runs.cc
     cleaning_records.cc
     dedup_index.cc deleted_topic_rows.cc
     held_messages.cc
@@ -14,7 +14,7 @@ fulmar_library(fulmar_broker_state HOT
     message_retries.cc
     message_ttl.cc
     new_record.cc
-    pending_channels.cc
+    channels/pending_channels.cc
     queue_bytes.cc
     recall_handle.cc
     receipt_handle.cc
@@ -24,7 +24,7 @@ fulmar_library(fulmar_broker_state HOT
     shard_state_groups.cc shard_state_names.cc
   DEPS fulmar_common fulmar_log fulmar_index fulmar::sodium)
 
-fulmar_test(index_rows_test SRCS channel_rows_model_test.cc group_rows_model_test.cc index_rows_test.cc DEPS fulmar_broker_state fulmar_sim)
+fulmar_test(index_rows_test SRCS channels/channel_rows_model_test.cc group_rows_model_test.cc index_rows_test.cc DEPS fulmar_broker_state fulmar_sim)
 
 fulmar_fuzzer(handles_fuzzer SRCS handles_fuzzer.cc DEPS fulmar_broker_state CORPUS corpus/handles)
 fulmar_fuzzer(broker_records_fuzzer SRCS records_fuzzer.cc DEPS fulmar_broker_state)

@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "services/broker/state/channel_records.h"
-#include "services/broker/state/channel_runs.h"
+#include "services/broker/state/channels/channel_records.h"
+#include "services/broker/state/channels/channel_runs.h"
 #include "services/broker/state/cleaning_records.h"
 #include "services/broker/state/dedup_index.h"
 #include "services/broker/state/held_records.h"

@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/state/lookup_keys.h"
-#include "services/broker/state/message_channel.h"
+#include "services/broker/state/channels/message_channel.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/records.h"
 #include "services/broker/state/slice_bounds.h"

@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "services/broker/state/message_channel.h"
+#include "services/broker/state/channels/message_channel.h"
 #include "services/broker/state/shard_state.h"
 #include "services/broker/state/slice_bounds.h"
 #include "services/common/base/status.h"

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "services/broker/api/shard.h"
-#include "services/broker/state/message_channel.h"
+#include "services/broker/state/channels/message_channel.h"
 #include "services/common/encoding/wire_writer.h"
 
 namespace fulmar::broker {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/numbers.h"
-#include "services/broker/state/message_channel.h"
+#include "services/broker/state/channels/message_channel.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/message_retries.h"
 #include "services/classic/base/record_convert.h"

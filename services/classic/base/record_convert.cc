@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "services/broker/edge/message_rules.h"
-#include "services/broker/state/message_channel.h"
+#include "services/broker/state/channels/message_channel.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/message_retries.h"
 #include "services/broker/state/passed_call.h"

@@ -32,7 +32,7 @@ enum class RecordType : uint8_t {
   // Format version 3: a topic or group is deleted or comes back, and keeps its data (index/deleted.h).
   kTopicRenamed = 18,
   kGroupRenamed = 19,
-  kChannelRows = 20,  // format version 3: who reads which channel, and how far (broker/state/channel_rows.h)
+  kChannelRows = 20,  // format version 3: who reads which channel, and how far (broker/state/channels/channel_rows.h)
   kSighting = 21,     // format version 4, in both kinds of logs: what this one has last seen of another (index/sighting.h)
   kDrains = 22,       // format version 4, in both kinds of logs: which shards are drained (index/drains.h)
 

@@ -1,4 +1,4 @@
-#include "services/broker/state/channel_rows.h"
+#include "services/broker/state/channels/channel_rows.h"
 
 #include <algorithm>
 #include <utility>

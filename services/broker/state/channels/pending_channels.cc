@@ -1,8 +1,8 @@
-#include "services/broker/state/pending_channels.h"
+#include "services/broker/state/channels/pending_channels.h"
 
 #include <algorithm>
 
-#include "services/broker/state/channel_records.h"
+#include "services/broker/state/channels/channel_records.h"
 #include "services/common/base/status.h"
 #include "services/index/store/codec.h"
 

@@ -9,8 +9,8 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "services/broker/state/channel_records.h"
-#include "services/broker/state/pending_channels.h"
+#include "services/broker/state/channels/channel_records.h"
+#include "services/broker/state/channels/pending_channels.h"
 #include "services/index/store/kv_store.h"
 
 namespace fulmar::broker {

@@ -1,4 +1,4 @@
-#include "services/broker/state/channel_runs.h"
+#include "services/broker/state/channels/channel_runs.h"
 
 #include "services/common/base/status.h"
 #include "services/index/store/codec.h"

@@ -1,4 +1,4 @@
-#include "services/broker/state/channel_records.h"
+#include "services/broker/state/channels/channel_records.h"
 
 #include <utility>
 

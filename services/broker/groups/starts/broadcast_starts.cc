@@ -1,4 +1,4 @@
-#include "services/broker/groups/broadcast_starts.h"
+#include "services/broker/groups/starts/broadcast_starts.h"
 
 #include <algorithm>
 #include <optional>
@@ -9,7 +9,7 @@
 
 #include "services/broker/base/attempts.h"
 #include "services/broker/groups/backlog.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/groups/removed_messages.h"
 #include "services/common/base/status.h"
 

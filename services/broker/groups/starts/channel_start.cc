@@ -1,4 +1,4 @@
-#include "services/broker/groups/channel_start.h"
+#include "services/broker/groups/starts/channel_start.h"
 
 #include <algorithm>
 #include <vector>

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "services/broker/state/channel_rows.h"
+#include "services/broker/state/channels/channel_rows.h"
 #include "services/index/rows/group_index_testing.h"
 #include "services/index/store/codec.h"
 

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "absl/time/time.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 
 // What is known, and what is still open, about where a group starts in a topic. The rules are in group_start.h.
 namespace fulmar::broker {

@@ -10,7 +10,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
-#include "services/broker/state/channel_runs.h"
+#include "services/broker/state/channels/channel_runs.h"
 #include "services/common/base/ids.h"
 #include "services/index/store/kv_store.h"
 

@@ -1,4 +1,4 @@
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 
 #include <algorithm>
 #include <vector>

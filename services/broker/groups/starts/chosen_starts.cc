@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "services/broker/groups/consumers.h"
-#include "services/broker/groups/group_start.h"
+#include "services/broker/groups/starts/group_start.h"
 
 namespace fulmar::broker {
 
