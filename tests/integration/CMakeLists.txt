@@ -4,8 +4,8 @@ fulmar_test(integration_test LABELS integration
        round_trip_test.cc security_test.cc send_rules_test.cc server_process.cc settings_test.cc transactions_test.cc transport_test.cc unserved_test.cc ../../services/fulmar/process/rpc_rights.cc
   DEPS fulmar_stubs fulmar_security fulmar::grpc fulmar::json)
 
-# Servers preload these. One makes fdatasync fail or take its time once told to, and the other gives a server a wrong clock.
-foreach(name failing_sync shifted_clock)
+# Servers preload these, to get failing or slow syncs, a crash or a full disk at a chosen write, or a wrong clock.
+foreach(name failing_sync failing_writes shifted_clock)
   add_library(fulmar_${name} SHARED ${name}.cc)
   fulmar_setup_target(fulmar_${name})
   target_link_libraries(fulmar_${name} PRIVATE dl)
@@ -13,13 +13,13 @@ foreach(name failing_sync shifted_clock)
   add_dependencies(fulmar_integration_tests fulmar_${name})
 endforeach()
 
-# What released versions say to each other, against what is said today.
-set(released ${CMAKE_CURRENT_SOURCE_DIR}/released/9e0ce7a)
-set(released_descriptors ${CMAKE_CURRENT_BINARY_DIR}/9e0ce7a.descriptors)
-set(released_protos fulmar/offset/v1/offset.proto fulmar/registry/v1/registry.proto fulmar/replication/v1/replication.proto)
+# What the processes of the last release say to each other, against what is said today.
+set(released ${CMAKE_CURRENT_SOURCE_DIR}/released/98815aa)
+set(released_descriptors ${CMAKE_CURRENT_BINARY_DIR}/98815aa.descriptors)
+file(GLOB_RECURSE released_protos RELATIVE ${released} ${released}/*.proto)
 list(TRANSFORM released_protos PREPEND ${released}/ OUTPUT_VARIABLE released_files)
 add_custom_command(OUTPUT ${released_descriptors}
-  COMMAND ${FULMAR_PROTOC} -I ${released} --include_imports --descriptor_set_out=${released_descriptors} ${released_protos}
+  COMMAND ${FULMAR_PROTOC} -I ${released} -I ${CMAKE_SOURCE_DIR}/protos --include_imports --descriptor_set_out=${released_descriptors} ${released_protos}
   DEPENDS ${released_files} VERBATIM)
 add_custom_target(released_descriptors DEPENDS ${released_descriptors})
 fulmar_test(released_wire_test SRCS released_wire_test.cc DEPS fulmar_protos fulmar_sim)

@@ -1,4 +1,4 @@
-// During an upgrade, old and new processes work together. So whatever a released version says to the other processes of
+// During an upgrade, old and new processes work together. So whatever the last release says to the other processes of
 // its cluster is understood today, and the other way round.
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/descriptor.pb.h>
@@ -11,6 +11,9 @@
 #include <string>
 #include <vector>
 
+#include "fulmar/admin/v1/insight.pb.h"
+#include "fulmar/classic/v1/classic.pb.h"
+#include "fulmar/members/v1/members.pb.h"
 #include "fulmar/offset/v1/offset.pb.h"
 #include "fulmar/registry/v1/registry.pb.h"
 #include "fulmar/replication/v1/replication.pb.h"
@@ -32,8 +35,10 @@ class ReleasedWireTest : public ::testing::Test {
  protected:
   ReleasedWireTest() {
     // Names them, so that they are linked.
-    for (const Descriptor* message : {offset::v1::ClaimRequest::descriptor(), registry::v1::Announcement::descriptor(),
-                                      replication::v1::ReplicaMessage::descriptor()})
+    for (const Descriptor* message :
+         {admin::v1::MissingShard::descriptor(), classic::v1::Passed::descriptor(), members::v1::Card::descriptor(),
+          offset::v1::ClaimRequest::descriptor(), registry::v1::Announcement::descriptor(),
+          replication::v1::ReplicaMessage::descriptor()})
       EXPECT_NE(message, nullptr);
     google::protobuf::FileDescriptorSet files;
     std::ifstream in(RELEASED_DESCRIPTORS, std::ios::binary);
@@ -95,14 +100,17 @@ class ReleasedWireTest : public ::testing::Test {
     }
   }
 
-  // What the released version does not know.
-  static void Strip(Message& message, const Descriptor& released) {
+  // Clears the fields that the other version does not know. Today's version must reserve those that it has dropped.
+  static void Strip(Message& message, const Descriptor& other) {
     const Reflection& reflection = *message.GetReflection();
     std::vector<const FieldDescriptor*> fields;
     reflection.ListFields(message, &fields);
     for (const FieldDescriptor* const field : fields) {
-      const FieldDescriptor* const known = released.FindFieldByNumber(field->number());
+      const FieldDescriptor* const known = other.FindFieldByNumber(field->number());
       if (known == nullptr) {
+        if (other.file()->pool() == DescriptorPool::generated_pool()) {
+          EXPECT_TRUE(other.IsReservedNumber(field->number())) << field->full_name();
+        }
         reflection.ClearField(&message, field);
       } else if (field->cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) {
         continue;
@@ -123,7 +131,7 @@ class ReleasedWireTest : public ::testing::Test {
 };
 
 TEST_F(ReleasedWireTest, EveryCallIsStillThere) {
-  ASSERT_EQ(files_.size(), 3u);
+  ASSERT_EQ(files_.size(), 7u);
   for (const FileDescriptor* const file : files_) {
     for (int i = 0; i < file->service_count(); ++i) {
       const auto& service = *file->service(i);
@@ -150,7 +158,7 @@ TEST_F(ReleasedWireTest, EveryMessageMeansTheSameToBoth) {
       const Descriptor& type = *file->message_type(i);
       SCOPED_TRACE(type.full_name());
       const Descriptor* const now = DescriptorPool::generated_pool()->FindMessageTypeByName(type.full_name());
-      ASSERT_NE(now, nullptr);
+      if (now == nullptr) continue;  // The test of the call or field that used this type says whether it may go.
       const auto make = [&](bool old) {
         const Message* const prototype = old ? factory_.GetPrototype(&type)
                                              : google::protobuf::MessageFactory::generated_factory()->GetPrototype(now);
@@ -162,6 +170,7 @@ TEST_F(ReleasedWireTest, EveryMessageMeansTheSameToBoth) {
         ASSERT_TRUE(heard->ParseFromString(said->SerializeAsString()));
         heard->DiscardUnknownFields();
         ASSERT_TRUE(back->ParseFromString(heard->SerializeAsString()));
+        Strip(*said, *now);
         ASSERT_TRUE(MessageDifferencer::Equals(*said, *back)) << said->ShortDebugString() << "\n"
                                                               << heard->ShortDebugString();
 
