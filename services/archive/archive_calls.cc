@@ -122,6 +122,10 @@ void ArchiveCalls::StartPull(pb::PullMessageRequest request, absl::Duration wait
   const auto unpack = [](library::FetchedV2 answer, Done<Pulled> end) {
     Pulled pulled{.messages = std::move(answer.messages), .next = answer.end.next_offset()};
     ReadAdditions(answer.end, pulled);
+    if (pulled.topic_key.empty()) {
+      return std::move(end)(absl::UnavailableError(
+          "the answer does not identify its topic: the queue has just gone, or the server is older than Fulmar 0.4.0"));
+    }
     std::move(end)(std::move(pulled));
   };
   Ask(Then<library::FetchedV2>(std::move(done), unpack),

@@ -2,7 +2,6 @@
 #define FULMAR_ARCHIVE_ARCHIVE_CALLS_H_
 
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -24,10 +23,9 @@ using Done = absl::AnyInvocable<void(absl::StatusOr<T>) &&>;
 
 struct Pulled {
   std::vector<pb::Message> messages;
-  int64_t next = 0;  // where to go on; messages that the filter leaves out are passed over
-  // Older servers say none of these.
-  std::string topic_key;            // see Place
-  std::optional<int64_t> gone;      // offsets that were passed over because their messages are deleted
+  int64_t next = 0;                 // where to go on; messages that the filter leaves out are passed over
+  std::string topic_key;            // see Place; never empty
+  int64_t gone = 0;                 // offsets that were passed over because their messages are deleted
   std::vector<std::string> shards;  // all that hold the topic
 };
 

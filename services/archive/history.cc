@@ -95,8 +95,7 @@ class PlaceFinder : public std::enable_shared_from_this<PlaceFinder> {
 
   // What the same topic has deleted below its earlier place does not count as missed.
   void OnBegin(int64_t begin) {
-    if (!known_.empty() && !new_.topic_key.empty() && known_.front().topic_key == new_.topic_key)
-      new_.next = std::min(begin, known_.front().next);
+    if (!known_.empty() && known_.front().topic_key == new_.topic_key) new_.next = std::min(begin, known_.front().next);
     Finish(new_);
   }
 

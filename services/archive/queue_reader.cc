@@ -117,19 +117,11 @@ void QueueReader::OnPulled(Pulled pulled) {
             .from = place_,
             .to = place_,
             .messages = std::move(messages),
-            .missed = std::min(pulled.gone.value_or(passed), passed)};
+            .missed = std::min(pulled.gone, passed)};
   piece_.to.next = pulled.next;
-  if (!pulled.topic_key.empty()) piece_.to.topic_key = pulled.topic_key;
+  piece_.to.topic_key = pulled.topic_key;
   if (!piece_.messages.empty()) piece_.to.last = MarkOf(piece_.messages.back());
   if (passed == 0 || TakesAll(options_.filter)) return Check();
-  if (pulled.gone) return FindLast();
-  env_.calls.Offset(queue_, pb::BEGINNING, Next(&QueueReader::OnBegin));
-}
-
-// An older server does not say which gaps are the filter's.
-void QueueReader::OnBegin(int64_t begin) {
-  const int64_t first = piece_.messages.empty() ? piece_.to.next : MarkOf(piece_.messages.front()).offset;
-  piece_.missed = std::max<int64_t>(0, std::min(begin, first) - place_.next);
   FindLast();
 }
 
@@ -150,7 +142,7 @@ void QueueReader::OnLast(Pulled last) {
 
 // After the pull and not before it: the history can change while a pull waits at a registry.
 void QueueReader::Check() {
-  const bool same_topic = piece_.to.topic_key == place_.topic_key && !place_.topic_key.empty();
+  const bool same_topic = piece_.to.topic_key == place_.topic_key;
   if (same_topic && env_.clock.Steady() < fitted_at_ + kSameHistory) return OnChecked(Fit::kProven);
   CheckPlace(env_.calls, queue_, place_, Next(&QueueReader::OnChecked));
 }

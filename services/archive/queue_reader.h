@@ -62,7 +62,6 @@ class QueueReader : public std::enable_shared_from_this<QueueReader> {
   void OnPlace(Place place);
   void Pull(int32_t max);
   void OnPulled(Pulled pulled);
-  void OnBegin(int64_t begin);
   void FindLast();
   void OnLast(Pulled last);
   void Check();

@@ -46,11 +46,9 @@ std::string Checkpoint::ToText() const {
     nlohmann::json samples = nlohmann::json::array();
     for (const auto& [offset, ms] : place.samples) samples.push_back({{"offset", offset}, {"ms", ms}});
     std::map<std::string, int64_t> stale, cuts;
-    int64_t lowest_cut = place.next;  // earlier versions know one for all groups
     for (const auto& [group, its] : place.stale) {
       stale[group] = its.position;
       cuts[group] = its.cut;
-      lowest_cut = std::min(lowest_cut, its.cut);
     }
     queues.push_back({{"topic", queue.topic},
                       {"broker", queue.broker},
@@ -62,7 +60,6 @@ std::string Checkpoint::ToText() const {
                       {"lastMs", place.last_ms},
                       {"missed", place.missed},
                       {"samples", samples},
-                      {"cut", lowest_cut},
                       {"cuts", cuts},
                       {"stale", stale}});
   }

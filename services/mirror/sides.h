@@ -45,12 +45,12 @@ struct TargetQueue {
   std::string name() const { return shard + "/" + std::to_string(id); }
 };
 
-// Tells a message of Fulmar from any other that gets its offset later. Older servers name only the origin.
+// Tells a message of Fulmar from any other that gets its offset later.
 struct TargetMark {
   std::string topic_key;  // differs between clusters, and when the topic is created again
   int64_t offset = -1;    // -1: there is no such message
   std::string origin;
-  int64_t store_ms = 0;
+  int64_t store_ms = 0;  // 0: a stored checkpoint does not say it
   bool operator==(const TargetMark&) const = default;
 };
 

@@ -10,7 +10,6 @@
 #include "services/classic/wire/batch.h"
 #include "services/classic/wire/properties.h"
 #include "services/classic/wire/stored_message.h"
-#include "services/common/base/released_errors.h"
 #include "services/common/base/status.h"
 #include "services/common/base/status_fields.h"
 
@@ -93,7 +92,7 @@ absl::Status TopicCopy::CheckTarget() {
     if (now.offset != was.offset) {  // deleted for its age, or lost
       FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(queue));
       if (end <= was.offset) return Lost(queue);
-    } else if (now.origin != was.origin || (now.store_ms != was.store_ms && now.store_ms != 0 && was.store_ms != 0)) {
+    } else if (now.origin != was.origin || (was.store_ms != 0 && now.store_ms != was.store_ms)) {
       return Lost(queue);
     }
   }
@@ -286,12 +285,9 @@ absl::Status TopicCopy::Store(std::vector<Routed>& copies) {
 // Fulmar says which message it can never take.
 absl::Status TopicCopy::WithRemedy(const absl::Status& refusal, std::span<const Routed> batch) {
   const ErrorFields fields = FieldsOf(refusal);
-  for (size_t at = 0; at < batch.size(); ++at) {
-    const std::string origin = batch[at].copy->origin.ToText();
-    if (fields.reason == Reason::kCopyRefused ? fields.number == at : released::RefusesCopy(refusal.message(), origin))
-      return {refusal.code(), absl::StrCat(refusal.message(), "; to go on without it, add --mirror.skip=", origin)};
-  }
-  return refusal;
+  if (fields.reason != Reason::kCopyRefused || fields.number >= batch.size()) return refusal;
+  const std::string origin = batch[fields.number].copy->origin.ToText();
+  return {refusal.code(), absl::StrCat(refusal.message(), "; to go on without it, add --mirror.skip=", origin)};
 }
 
 // A position beyond the place where a queue was cut says nothing about the messages that came later, until the group

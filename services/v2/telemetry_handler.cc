@@ -1,7 +1,6 @@
 #include "services/v2/telemetry_handler.h"
 
 #include <algorithm>
-#include <atomic>
 #include <deque>
 #include <optional>
 #include <utility>
@@ -45,8 +44,7 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
         owner_(owner),
         client_id_(CallInfoOf(call.context()).client_id),
         nonce_(CallInfoOf(call.context()).nonce),
-        is_of_our_library_(nonce_ != 0 || call.context().Header("x-mq-client-version").starts_with("fulmar-")),
-        opened_at_(owner.host_.Now()),
+        is_of_our_library_(call.context().Header("x-mq-client-version").starts_with("fulmar-")),
         may_overlook_(TraitsOf(CallInfoOf(call.context()).language).overlooks_early_settings) {}
 
   void Begin() {
@@ -88,12 +86,8 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
 
   OpenStream Describe() {
     absl::MutexLock lock(&mutex_);
-    return {info(), opened_at_, role_, produced_, has_had_twin_, is_of_our_library_,
+    return {info(), role_, produced_, is_of_our_library_,
             [self = shared_from_this()](pb::TelemetryCommand command, Taken taken) { self->Write(std::move(command), std::move(taken)); }};
-  }
-
-  void Meet(Stream& namesake) {
-    if (namesake.nonce_ == nonce_) has_had_twin_ = namesake.has_had_twin_ = true;
   }
 
   const std::string& client_id() const { return client_id_; }
@@ -275,8 +269,6 @@ class TelemetryHandler::Stream final : public common::ServerStream<pb::Telemetry
   const std::string client_id_;
   const uint64_t nonce_;
   const bool is_of_our_library_;
-  const absl::Time opened_at_;
-  std::atomic<bool> has_had_twin_ = false;
   bool may_overlook_;              // the first answer to its settings, which is still to come
   bool opened_ = false;
   bool wants_read_ = false;        // on the loop
@@ -317,9 +309,7 @@ void TelemetryHandler::Add(std::shared_ptr<Stream> stream) {
   {
     absl::MutexLock lock(&mutex_);
     stopping = stopping_;
-    std::vector<std::shared_ptr<Stream>>& namesakes = of_client_[stream->client_id()];
-    for (const std::shared_ptr<Stream>& namesake : namesakes) stream->Meet(*namesake);
-    namesakes.push_back(stream);
+    of_client_[stream->client_id()].push_back(stream);
     streams_.insert(stream);
   }
   if (stopping) stream->End(Stopping());

@@ -27,7 +27,6 @@ namespace fulmar::v2edge {
 class TelemetryHost {
  public:
   virtual ~TelemetryHost() = default;
-  virtual absl::Time Now() const = 0;
   virtual absl::Status CheckFilter(int32_t type, std::string_view expression) = 0;
   // The definition of a group, made first where that is allowed. `done` exactly once, on the loop that has called, not inside the call.
   virtual void ResolveGroup(std::string group, index::MayCreate may_create, absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) = 0;
@@ -77,10 +76,8 @@ class TelemetryHandler {
   struct OpenStream {
     enum class Role { kNotSaid, kProducer, kConsumer };
     CallInfo call;
-    absl::Time opened;
     Role role = Role::kNotSaid;
     std::vector<std::string> topics;  // that a producer has named
-    bool has_had_twin = false;        // another stream with its id and nonce was open at the same time
     bool is_of_our_library = false;
     std::function<void(pb::TelemetryCommand, Taken)> write;
   };

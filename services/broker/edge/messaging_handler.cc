@@ -426,7 +426,7 @@ void MessagingHandler::AskProducer(const std::string& client_id, const OrphanedT
     if (max_bytes > 0 && command.ByteSizeLong() > max_bytes) LeaveOutBody(*check.mutable_message());
     return command;
   };
-  const std::vector<Namesakes::Stream> streams = namesakes_.Choose(telemetry_.StreamsOf(client_id), question, Now());
+  const std::vector<Namesakes::Stream> streams = namesakes_.Choose(telemetry_.StreamsOf(client_id), question);
   if (streams.empty()) return std::move(done)(false);
   for (size_t i = 0; i + 1 < streams.size(); ++i) streams[i].write(make(streams[i].call), [](bool) {});
   streams.back().write(make(streams.back().call), std::move(done));

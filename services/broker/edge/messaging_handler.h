@@ -73,7 +73,6 @@ class MessagingHandler final : public v2edge::MessagingService, private v2edge::
   common::EventLoop& loop() const { return server_.loops().here(); }
   void TellNewPoliciesLater();
   void TellQuestionTurns(void (QuestionTurns::*event)(const v2edge::CallInfo&), const v2edge::CallInfo& call);
-  absl::Time Now() const override { return clock_.Now(); }
   absl::Status CheckFilter(int32_t type, std::string_view expression) override;
   void ResolveConsumer(const v2edge::CallInfo& call, std::string group, std::vector<std::string> topics,
                        absl::AnyInvocable<void(absl::StatusOr<index::GroupDefinition>) &&> done) override;

@@ -8,22 +8,8 @@
 #include "services/broker/state/message_record.h"
 
 namespace fulmar::broker {
-namespace {
 
-// The clients of one program connect again within a second or two of each other.
-constexpr absl::Duration kTwinsHaveMetAfter = absl::Seconds(5);
-
-// Version 0.2.0 gives producers no nonce, and names a further topic only when it connects again. So such a producer may
-// be of any topic, unless it shares its id with others and has said which topics are its own.
-bool MayHaveUnnamedTopics(const Namesakes::Stream& stream, absl::Time connected_by) {
-  return stream.role == Namesakes::Stream::Role::kProducer && stream.call.nonce == 0 && stream.opened <= connected_by &&
-         (stream.topics.empty() || !stream.has_had_twin);
-}
-
-}  // namespace
-
-std::vector<Namesakes::Stream> Namesakes::Choose(std::vector<Stream> streams, const OrphanedTransaction& question,
-                                                 absl::Time now) {
+std::vector<Namesakes::Stream> Namesakes::Choose(std::vector<Stream> streams, const OrphanedTransaction& question) {
   const absl::StatusOr<MessageView> half = ParseMessageRecord(question.record.view());
   std::erase_if(streams, [&](const Stream& stream) {
     // Anybody can open a stream under the id of another user's client.
@@ -34,12 +20,7 @@ std::vector<Namesakes::Stream> Namesakes::Choose(std::vector<Stream> streams, co
   if (!half.ok() || streams.empty()) return {};
   if (!streams.back().is_of_our_library) return {std::move(streams.back())};  // other clients make their own ids
 
-  const auto names_topic = [&](const Stream& stream) { return absl::c_linear_search(stream.topics, question.topic); };
-  const bool any_names_topic = absl::c_any_of(streams, names_topic);
-  const absl::Time connected_by = std::max(absl::FromUnixMillis(half->store_time_ms), now - kTwinsHaveMetAfter);
-  std::erase_if(streams, [&](const Stream& stream) {
-    return !(any_names_topic ? names_topic(stream) : MayHaveUnnamedTopics(stream, connected_by));
-  });
+  std::erase_if(streams, [&](const Stream& stream) { return !absl::c_linear_search(stream.topics, question.topic); });
   const auto is_other = [&](const Stream& stream) {
     return ClientHash(stream.call.client_id, stream.call.nonce) != half->sender;
   };

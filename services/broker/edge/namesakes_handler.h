@@ -24,7 +24,7 @@ class Namesakes {
   using Stream = v2edge::TelemetryHandler::OpenStream;
 
   // Returns those of an id's streams that are to be asked: the producers of the topic, or only the sender among them.
-  std::vector<Stream> Choose(std::vector<Stream> streams, const OrphanedTransaction& question, absl::Time now);
+  std::vector<Stream> Choose(std::vector<Stream> streams, const OrphanedTransaction& question);
   // A checker has said "roll back". Returns whether all that were asked with it have said so too.
   bool AllRollBack(const std::string& transaction_id, const v2edge::CallInfo& checker);
 

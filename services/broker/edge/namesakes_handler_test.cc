@@ -11,8 +11,7 @@ namespace {
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-// Streams go by the numbers of their connections. The message was sent to "orders" at second 100, and now is second
-// 202.
+// Streams go by the numbers of their connections. The message was sent to "orders".
 class NamesakesTest : public testing::Test {
  protected:
   using Role = Namesakes::Stream::Role;
@@ -20,7 +19,6 @@ class NamesakesTest : public testing::Test {
   static Namesakes::Stream Producing(uint64_t connection, std::string topic, uint64_t nonce = 0) {
     Namesakes::Stream stream;
     stream.call = {.client_id = "app", .language = "CPP", .connection = connection, .nonce = nonce};
-    stream.opened = absl::FromUnixSeconds(200);
     stream.role = Role::kProducer;
     if (!topic.empty()) stream.topics = {std::move(topic)};
     stream.is_of_our_library = true;
@@ -28,13 +26,11 @@ class NamesakesTest : public testing::Test {
   }
 
   std::vector<uint64_t> Asked(std::vector<Namesakes::Stream> streams, uint64_t nonce_of_sender = 0) {
-    MessageView half;
-    half.store_time_ms = 100'000;
-    std::string record = EncodeMessageRecord(half);
+    std::string record = EncodeMessageRecord(MessageView());
     AddSender(record, ClientHash("app", nonce_of_sender));
     const OrphanedTransaction question{"orders", common::SharedBytes(std::move(record)), "id"};
     std::vector<uint64_t> asked;
-    for (const Namesakes::Stream& one : namesakes_.Choose(std::move(streams), question, absl::FromUnixSeconds(202)))
+    for (const Namesakes::Stream& one : namesakes_.Choose(std::move(streams), question))
       asked.push_back(one.call.connection);
     return asked;
   }
@@ -67,23 +63,6 @@ TEST_F(NamesakesTest, ProducersThatCannotBeToldApartMustAllRollBack) {
   EXPECT_FALSE(RollbackCounts(2));
   EXPECT_FALSE(RollbackCounts(2));
   EXPECT_TRUE(RollbackCounts(1));
-}
-
-TEST_F(NamesakesTest, AProducerWithoutANonceNeedNotNameTheTopicOnceItsTwinsHaveHadTimeToConnect) {
-  Namesakes::Stream stream = Producing(1, "other");
-  EXPECT_THAT(Asked({stream}), IsEmpty());
-
-  stream.opened = absl::FromUnixSeconds(190);
-  EXPECT_THAT(Asked({stream}), ElementsAre(1));
-
-  stream.has_had_twin = true;
-  EXPECT_THAT(Asked({stream}), IsEmpty());
-
-  stream.topics.clear();
-  EXPECT_THAT(Asked({stream}), ElementsAre(1)) << "one client with two streams, which lists no topics";
-
-  stream.call.nonce = 7;
-  EXPECT_THAT(Asked({stream}, 7), IsEmpty());
 }
 
 TEST_F(NamesakesTest, TheFormOfAnIdSaysNothing) {

@@ -14,7 +14,7 @@
 namespace fulmar::broker {
 
 // What a gateway or our C++ client adds to a SendMessageRequest, so that a leader knows the send again when it is
-// repeated. It is a message in this field, which earlier programs skip:
+// repeated. It is a message in this field, which version 0.4.0 skips:
 //
 //   1  int64  Passing::born, in nanoseconds since 1970
 //   2  int64  Passing::first_passed_ago, in milliseconds

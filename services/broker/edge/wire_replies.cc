@@ -1,7 +1,7 @@
 #include "services/broker/edge/wire_replies.h"
 
 #include "services/common/base/errors.h"
-#include "services/common/base/released_errors.h"
+#include "services/common/base/error_fields.h"
 #include "services/common/base/status_fields.h"
 #include "services/common/encoding/wire_builder.h"
 #include "services/common/encoding/wire_reader.h"
@@ -68,7 +68,7 @@ std::string_view FieldOfStatusIn(std::string_view response, uint32_t field) {
 
 std::string_view TextIn(std::string_view response) { return FieldOfStatusIn(response, 2); }
 
-Reason ReasonIn(std::string_view response) { return released::FieldsOfAnswer(FieldOfStatusIn(response, kReasonFieldOfV2Status), TextIn(response)).reason; }
+Reason ReasonIn(std::string_view response) { return DecodeErrorFields(FieldOfStatusIn(response, kReasonFieldOfV2Status)).reason; }
 
 std::string EncodeSendResponse(const absl::StatusOr<std::vector<SendOutcome>>& outcome) {
   if (!outcome.ok()) return EncodeStatus(outcome.status());

@@ -48,6 +48,17 @@ TEST_F(PublishSessionTest, ABadBatchEndsTheStreamAfterTheEarlierAnswers) {
   EXPECT_THAT(world.Drain("t", "g"), ElementsAre("a", "b"));
 }
 
+TEST_F(PublishSessionTest, TheErrorOfABatchWithoutANumberNamesNone) {
+  world.Serve();
+  TestPublisher& stream = world.Publisher();
+
+  stream.Send(BatchOf(0, {""}));
+  world.Pass();
+
+  EXPECT_EQ(V2CodeOf(stream.end.value()), v2pb::MESSAGE_BODY_EMPTY);
+  EXPECT_THAT(stream.end->message(), testing::Not(HasSubstr("batch 0")));
+}
+
 TEST_F(PublishSessionTest, TheShardRefusesWhatWasPostedAfterARefusedBatch) {
   world.topic.capacity.messages = 3;
   world.Serve();

@@ -92,7 +92,7 @@ absl::StatusOr<PublishHead> ReadPublishRequest(std::string_view request, std::st
 }
 
 absl::Status ErrorOfBatch(uint64_t sequence, const absl::Status& error) {
-  return Annotate(error, absl::StrCat("batch ", sequence));
+  return sequence == 0 ? error : Annotate(error, absl::StrCat("batch ", sequence));
 }
 
 std::string EncodePublished(uint64_t sequence, std::string_view shard, const std::vector<SendOutcome>& outcomes) {

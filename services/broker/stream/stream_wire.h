@@ -41,8 +41,7 @@ std::string EncodePublished(uint64_t sequence, std::string_view shard, const std
 // Errors: BadRequest, also unless the first request is a Subscribe and each other a Settle; PayloadTooLarge.
 absl::Status ReadConsumeRequest(std::string_view bytes, bool is_first, stream::v1::ConsumeRequest& request);
 
-// The last request of a registry that ends a client's Consume stream: only the field 1000, with the value 1. Earlier
-// versions refuse it, which ends the stream without blaming its messages, too.
+// The last request of a registry that ends a client's Consume stream: only the field 1000, with the value 1.
 inline constexpr std::string_view kRegistryEndsStream = "\xc0\x3e\x01";
 
 // The three kinds of ConsumeResponse.

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "services/broker/api/unnamed_client.h"
-#include "services/common/base/released_errors.h"
+#include "services/common/base/error_fields.h"
 #include "services/common/base/short_text.h"
 
 namespace fulmar::classic {
@@ -46,8 +46,7 @@ bool IsRefusal(const Answer& answer) {
 }
 
 bool IsOverQuota(const Answer& answer) {
-  return released::FieldsOfAnswer(answer.fields.Text(kReasonFieldOfClassic), answer.remark).reason ==
-         Reason::kOverQuota;
+  return DecodeErrorFields(answer.fields.Text(kReasonFieldOfClassic)).reason == Reason::kOverQuota;
 }
 
 }  // namespace

@@ -425,22 +425,6 @@ TEST(PushHoldingTest, WithoutTheRightItDropsAllAndSaysWhy) {
   EXPECT_EQ(consumer.status().code(), Code::kClosed);
 }
 
-TEST(PushHoldingTest, ItKeepsItsMessagesWhenAClientWithItsIdSaysGoodbye) {
-  Server server({.messages = Numbered(3), .has_streams = true});
-  ConnectionOptions connection = server.connection();
-  connection.client_id = "shared";
-  Event freed;
-  const PushConsumerOptions options{.group = "g", .subscriptions = {{"t"}}, .threads = 1};
-  const PushConsumer staying = PushConsumer::Create(connection, options, AckAfter(freed)).value();
-  ASSERT_TRUE(WaitForReceived(staying, 3));
-
-  PushConsumer::Create(connection, options, AckAll)->Close();
-
-  EXPECT_TRUE(server.WaitUntil([](Server::State& state) { return state.kept.size() >= 3; }));
-  freed.Set();
-  EXPECT_TRUE(WaitForAcks(server, 3));
-}
-
 TEST_P(PushConsumerTest, AMessageThatExpiresInThePrefetchGoesBackToTheServer) {
   std::vector<pb::Message> messages = Numbered(4);
   (*messages[1].mutable_user_properties())["FULMAR_TTL_MS"] = "50";

@@ -15,7 +15,7 @@ namespace fulmar::client::internal {
 // What a shard's clock shows at least: the time in its last answer, and the time since. Threads: any.
 class ShardClock {
  public:
-  // From each answer. Nullopt: it has none, as on the streams of older servers. Another server's time must not stay.
+  // Takes the time of each answer. The first answer of a stream has none, so another server's time does not stay.
   void Set(std::optional<Time> time) {
     ahead_ = time ? std::chrono::floor<Duration>(time->time_since_epoch() - Now().time_since_epoch()) : Duration::min();
   }

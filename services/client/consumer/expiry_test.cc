@@ -44,7 +44,7 @@ TEST(ExpiryTest, WithoutTheShardsTimeItCountsFromTheArrival) {
   ReceivedMessage message;
   message.stored_at = std::chrono::system_clock::now() - minutes(60);
   const Arrival lately{Now() - minutes(4), clock.Read()}, long_ago{Now() - minutes(6), clock.Read()};
-  for (const char* const server : {"the older one", "its successor"}) {
+  for (const char* const server : {"one that tells no time", "its successor"}) {
     EXPECT_FALSE(HasExpired(message, minutes(5), lately, clock)) << server;
     EXPECT_TRUE(HasExpired(message, minutes(5), long_ago, clock)) << server;
     clock.Set(std::chrono::system_clock::now());

@@ -121,11 +121,6 @@ void Feed::OnCut(const std::string& address) {
   for (Answer& answer : answers_) answer.is_cut |= answer.address == address;
 }
 
-void Feed::KeepAll() {
-  for (Tap& tap : taps_) tap.KeepAll();
-  Advance();
-}
-
 Status Feed::status() const {
   if ((from_.address.empty() && !is_away_) || is_paused_) return {};
   Status why = is_away_ ? ShardIsAway() : failure_;

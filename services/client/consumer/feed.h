@@ -52,10 +52,9 @@ class Feed {
   void Withdraw();
   // For a paused feed whose consumer closes: as if `giving_up` was set for its messages.
   void Abandon() { is_abandoned_ = true; }
-  // See the hooks of Presence, and Namesake.
+  // See the hooks of Presence.
   void OnBeat(const std::string& address, Instant sent);
   void OnCut(const std::string& address);
-  void KeepAll();
   // Does what is due. Call it after `giving_up` is set.
   void Advance();
   // Why it cannot receive. OK also if it is not meant to.
@@ -80,7 +79,7 @@ class Feed {
   // From a worker.
   void Park(Delivery& delivery);
   // One of these two for each delivered message. Without an outcome, the server takes it back when the stream or the
-  // client ends. HandBack() is for one that the listener has not got; older servers count that as an attempt.
+  // client ends. HandBack() is for one that the listener has not got; RocketMQ counts that as an attempt.
   void Finish(Delivery& delivery, size_t index, std::optional<Outcome> outcome);
   void HandBack(Delivery& delivery, size_t index);
   // For a claimed message. Errors: kStale (it is lost), kTimeout.

@@ -169,7 +169,7 @@ ReceivedMessage* Listening::ClaimNext(Job& job, ReceivedMessage& scratch, size_t
 bool Listening::MustDrop(const Job& job, size_t index, const ReceivedMessage& message) const {
   if (job.feed.is_giving_up()) return true;
   if (!job.delivery->is_withdrawn() && !job.delivery->IsLost(index)) return false;
-  // One of an official call is spared if an older server would make it a dead letter, and it has no order to break.
+  // One of an official call is spared if RocketMQ would make it a dead letter, and it has no order to break.
   return job.delivery->is_encoded() || message.attempt < max_attempts_ || !MessageGroupOf(message).empty();
 }
 

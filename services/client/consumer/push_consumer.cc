@@ -51,7 +51,6 @@ class PushConsumer::Impl {
     if (Status started = session_->Start(); !started.ok()) return started;
     session_->loop().Post([this] {
       session_->on_routes = [this] { FollowRoutes(); };
-      session_->on_goodbye_of_namesake = ForAllFeeds(&Feed::KeepAll);
       session_->presence().on_beat = ForAllFeeds(&Feed::OnBeat);
       session_->presence().on_cut = ForAllFeeds(&Feed::OnCut);
       FollowRoutes();

@@ -72,14 +72,6 @@ void Tap::Confirm(Batch& batch) {
   Advance();
 }
 
-void Tap::KeepAll() {
-  Doubt();
-  if (call_ == 0 || batches_.empty()) return;
-  for (Batch& batch : batches_) Keep(batch);
-  window_ = {};
-  Advance();
-}
-
 void Tap::Keep(Batch& batch) {
   batch.is_asked_about = true;
   Add(batch, std::nullopt, batch.delivery->Uncollected());
@@ -257,7 +249,6 @@ void Tap::OnEnd(const Status& why) {
     session_.routes().Suspect(from_, why);
   }
   // A server ends the streams of a user who loses any right, so only the refusal of the next one counts.
-  // A leader that is too old for streams, for example, cannot take these handles at all.
   const bool is_refused = !IsTransient(why) && why.code() != Code::kClosed;
   if (giving_up_.is_set() || (is_refused && std::exchange(was_refused_, true))) {
     for (const Batch& batch : batches_) batch.delivery->LoseAll();

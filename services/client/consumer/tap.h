@@ -53,8 +53,6 @@ class Tap {
   void ConfirmNext();
   // The same for one that a worker has begun.
   void Confirm(const DeliveryPtr& delivery);
-  // The shard may be about to take all batches back. The tap keeps them, and receives no more if it has any.
-  void KeepAll();
   // Batches that still come are left untouched, so that the server takes them back without counting an attempt.
   void StopReceiving();
   // Also leaves this address, which may be dead.

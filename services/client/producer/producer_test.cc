@@ -244,6 +244,17 @@ TEST(ProducerCallsTest, ASendThatIsFencedOutBecauseOfAnotherMessageGroupIsRepeat
   EXPECT_EQ(sent, 2U);
 }
 
+TEST_P(ProducerTest, AServerThatRefusesAnOrderedSendWithoutNamingItsEpochIsCalledTooOld) {
+  const Server server = Serving({.on_send = [](const Server::Batch&) { return pb::PRECONDITION_FAILED; }});
+  Producer producer = Producer::Create(server.connection(), {}).value();
+
+  const Status ordered = producer.Send({.topic = "t", .body = "x", .message_group = "g"}).status();
+
+  EXPECT_EQ(ordered.code(), Code::kUnsupported);
+  EXPECT_THAT(ordered.message(), HasSubstr("needs Fulmar 0.4.0 or later"));
+  EXPECT_EQ(producer.Send({"t", "x"}).status().code(), Code::kStale) << "a send without a fence has no epoch";
+}
+
 TEST_P(ProducerTest, ASilentShardLeavesTimeForAnotherWhenTheTimeoutIsShort) {
   const Server server = Serving({.shards = {"a", "b"}, .on_send = [](const Server::Batch& batch) {
                                    return batch.shard == "a" ? Silence(batch) : pb::OK;
@@ -631,7 +642,7 @@ TEST_P(ProducerTest, HooksHearOfFailuresAndCounts) {
   EXPECT_THAT(warnings, HasSubstr("HA_NOT_AVAILABLE"));
 }
 
-TEST(ProducerStreamsTest, ItAsksAgainAfterAnUpgradeAndADowngradeCostsNoAttempt) {
+TEST(ProducerStreamsTest, ItAsksAgainForStreamsAndTheirLossCostsNoAttempt) {
   Server server({});
   ConnectionOptions connection = server.connection();
   connection.streams.ask_again_after = 1s;

@@ -12,9 +12,18 @@
 namespace fulmar::client::internal {
 namespace {
 
+constexpr int kPreconditionFailed = 42800;
+
 std::optional<Duration> AdvisedPause(const Status& refusal) {
   const auto ms = static_cast<uint32_t>(StatusFields::Of(refusal).NumberOf(Reason::kOverQuota));
   return ms > 0 ? std::optional(Duration(ms)) : std::nullopt;
+}
+
+Status ServerTooOld(const Status& refusal) {
+  return Reworded(refusal, Code::kUnsupported,
+                  "the server is too old for this library, which needs Fulmar 0.4.0 or later; upgrade the servers. "
+                  "It has refused an ordered send without a field for its epoch: " +
+                      refusal.message());
 }
 
 // The silence of a gateway may be that of the shard behind it.
@@ -231,7 +240,7 @@ bool TopicSender::KnowsShardOf(const Flight& flight) const {
 // The shard has another epoch, or a request of a later generation has overtaken this one, for another message group.
 // Neither counts as an attempt.
 bool TopicSender::TakeRefusalOfFence(const Flight& flight, const Status& why) const {
-  constexpr int kPreconditionFailed = 42800, kManyEpochs = 3;
+  constexpr int kManyEpochs = 3;
   if (why.protocol_code() != kPreconditionFailed) return false;
   const uint64_t epoch = StatusFields::Of(why).NumberOf(Reason::kOtherEpoch);
   if (epoch != 0 && std::exchange(flight.lane.epoch, epoch) != epoch && ++flight.lane.new_epochs >= kManyEpochs) {
@@ -255,6 +264,10 @@ void TopicSender::Land(const Flight& flight, std::optional<Result<Receipts>> ans
     return;
   }
   Result<Receipts>& results = *answer;
+  // A shard names its epoch before it checks any other precondition.
+  if (flight.track == Lane::kGrouped && flight.lane.epoch == 0 &&
+      results.status().protocol_code() == kPreconditionFailed)
+    return Refused(flight, flight.sends, ServerTooOld(results.status()));
   if (!results.ok()) return Refused(flight, flight.sends, NamingShard(results.status(), flight.to.shard));
   flight.lane.Succeeded(flight.begun);
   const bool knows_shard = KnowsShardOf(flight);

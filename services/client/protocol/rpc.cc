@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "services/client/base/status_fields.h"
-#include "services/common/base/released_errors.h"
+#include "services/common/base/error_fields.h"
 
 namespace fulmar::client::internal {
 namespace {
@@ -246,9 +246,8 @@ void Rpc::End(CallId id) {
   const std::unique_ptr<Call> call = std::move(calls_.extract(id).mapped());
   Status status = dialer_.Explain(call->status, call->address, call->timeout);
   if (call->protocol_code > 0) {
-    const std::string text = call->status.error_message();
-    status = StatusFields::With({status.code(), text, call->protocol_code},
-                                released::FieldsOfAnswer(call->error_fields, text));
+    status = StatusFields::With({status.code(), call->status.error_message(), call->protocol_code},
+                                DecodeErrorFields(call->error_fields));
   }
   if (!call->cancelled.ok() && !status.ok()) status = call->cancelled;
   if (call->unreadable) status = {Code::kInternal, "the answer of " + call->address + " cannot be read"};

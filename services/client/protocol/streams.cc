@@ -7,7 +7,6 @@
 #include "fulmar/stream/v1/stream.pb.h"
 #include "services/client/base/status_fields.h"
 #include "services/client/protocol/v2_convert.h"
-#include "services/common/base/released_errors.h"
 
 namespace fulmar::client::internal {
 namespace {
@@ -27,7 +26,7 @@ DoneStatus Explaining(const std::string& address, DoneStatus done) {
     if (!end.ok() && end.protocol_code() == 0) return done(end);
     pb::Status said;
     said.set_code(end.ok() ? pb::OK : static_cast<pb::Code>(end.protocol_code()));
-    said.set_message(std::string(released::WithoutBatchZero(end.message())));
+    said.set_message(end.message());
     const Status error = StatusFields::With(StatusOf(said, address), StatusFields::Of(end));
     done(error.ok() ? Status(Code::kUnavailable, address + " has ended the stream") : error);
   };
@@ -83,7 +82,7 @@ bool Hear(const Place& from, const ConsumeHooks& hooks, Input input) {
 
 }  // namespace
 
-// Not only UNIMPLEMENTED: a proxy with a list of allowed methods may say "not found" or "denied".
+// RocketMQ answers UNIMPLEMENTED, but a proxy with a list of allowed methods may say "not found" or "denied".
 bool LacksStreams(const Status& end) {
   return end.protocol_code() == 0 && !IsTransient(end) && end.code() != Code::kClosed;
 }

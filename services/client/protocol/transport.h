@@ -35,7 +35,7 @@ struct Profile {
 struct Settings {
   size_t receive_batch = 32;
   bool client_keeps_order = false;  // RocketMQ leaves the order within an answer to the client
-  bool is_broadcast = false;        // older servers do not say it
+  bool is_broadcast = false;        // RocketMQ does not say it
   bool takes_unseen = false;        // ReturnUnseen() costs no attempt
   int max_attempts = 17;
   std::vector<Duration> retry_delays{};  // the last one repeats
@@ -86,7 +86,7 @@ struct Fetch {
 struct Pulled {
   std::vector<ReceivedMessage> messages{};
   int64_t next_offset = 0;
-  std::string topic_key{};  // tells the topic from earlier ones of its name; empty with older servers
+  std::string topic_key{};  // tells the topic from earlier ones of its name; only Fulmar says it
 };
 
 // What has become of one message. It is small, because it passes from thread to thread.
@@ -174,7 +174,7 @@ class Control {
 
   // Answers with the new handle.
   void ChangeInvisible(const Place& at, const ReceivedMessage& message, Duration invisible, Done<std::string> done);
-  // For a message that the application has not got. Older servers count an attempt, and wait for `invisible`.
+  // For a message that the application has not got. RocketMQ counts an attempt, and waits for `invisible`.
   void ReturnUnseen(const Place& at, const ReceivedMessage& message, Duration invisible, DoneStatus done);
   void PauseChannel(const Place& at, const ReceivedMessage& message, Duration time, DoneStatus done);
   void DeadLetter(const Place& at, const ReceivedMessage& message, DoneStatus done);

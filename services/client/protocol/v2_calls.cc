@@ -5,7 +5,7 @@
 
 #include "services/client/base/status_fields.h"
 #include "services/client/protocol/v2_convert.h"
-#include "services/common/base/released_errors.h"
+#include "services/common/base/error_fields.h"
 
 namespace fulmar::client::internal {
 namespace {
@@ -82,7 +82,7 @@ Status StatusOf(const pb::Status& status, const std::string& address) {
   const std::string name = std::string(pb::Code_Name(code)) + ": ";
   const std::string text = (status.message().starts_with(name) ? "" : name) + status.message();
   return StatusFields::With({CodeOf(code), text + " (from " + address + ")", code},
-                            released::FieldsOfAnswer(EncodedFieldsOf(status), status.message()));
+                            DecodeErrorFields(EncodedFieldsOf(status)));
 }
 
 std::string AddressOf(const pb::MessageQueue& queue) {

@@ -2,8 +2,6 @@
 
 #include <mutex>
 #include <set>
-#include <utility>
-#include <vector>
 
 #include "services/client/base/chance.h"
 
@@ -12,7 +10,6 @@ namespace {
 
 struct AllClients {
   std::mutex mutex;
-  std::vector<const Namesake*> clients;
   std::set<uint64_t> sender_nonces;
 };
 
@@ -23,23 +20,6 @@ AllClients& OfProcess() {
 }
 
 }  // namespace
-
-Namesake::Namesake(std::string client_id, Task on_goodbye)
-    : client_id_(std::move(client_id)), on_goodbye_(std::move(on_goodbye)) {
-  const std::lock_guard lock(OfProcess().mutex);
-  OfProcess().clients.push_back(this);
-}
-
-Namesake::~Namesake() {
-  const std::lock_guard lock(OfProcess().mutex);
-  std::erase(OfProcess().clients, this);
-}
-
-void Namesake::TellOthersOfGoodbye() const {
-  const std::lock_guard lock(OfProcess().mutex);
-  for (const Namesake* other : OfProcess().clients)
-    if (other != this && other->client_id_ == client_id_) other->on_goodbye_();
-}
 
 std::shared_ptr<const uint64_t> TakeSenderNonce(const std::string& client_id) {
   const auto give_back = [](const uint64_t* nonce) {

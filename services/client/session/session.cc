@@ -92,12 +92,7 @@ Status FilterNotConfirmed(const Place& at, const Status& why) {
                       (why.ok() ? "" : ". The cause: " + why.message()));
 }
 
-Session::Session(Dialer dialer, Profile profile)
-    : profile_(std::move(profile)), rpc_(std::move(dialer)), namesake_(options().client_id, [this] {
-        loop().Post([this] {
-          if (on_goodbye_of_namesake) on_goodbye_of_namesake();
-        });
-      }) {}
+Session::Session(Dialer dialer, Profile profile) : profile_(std::move(profile)), rpc_(std::move(dialer)) {}
 
 Status Session::Start() {
   for (const Subscription& one : profile_.subscriptions)
@@ -181,7 +176,7 @@ void Session::IntroduceByCall(const Place& from, const Filter& filter, const Don
 }
 
 // A shard learns a filter only from a request for messages. A stream that is closed gives its untouched batch back for
-// free, also to older servers.
+// free.
 void Session::Introduce(const Place& from, const Filter& filter, DoneStatus done) {
   if (!MayStream(from)) return IntroduceByCall(from, filter, done);
   struct Stream {
@@ -300,7 +295,6 @@ Statistics Session::ReadStatistics() {
 void Session::Close(const Task& done) {
   if (std::exchange(is_closed_, true)) return;
   presence_.Leave([this, done] {
-    if (profile_.is_present) namesake_.TellOthersOfGoodbye();
     sender_nonce_.reset();
     rpc_.Close();
     closed_.Set();

@@ -79,7 +79,6 @@ class Session {
   void Close(const Task& done);
 
   Task on_routes;  // one has changed, or the subscriptions have
-  Task on_goodbye_of_namesake;
 
  private:
   Status Propose(const Subscription& subscription);
@@ -105,7 +104,6 @@ class Session {
   std::map<std::tuple<std::string, std::string, std::string>, Instant> no_streams_until_;
   bool is_started_ = false, is_closed_ = false;
   Event closed_;
-  Namesake namesake_;
   std::shared_ptr<const uint64_t> sender_nonce_;
 };
 

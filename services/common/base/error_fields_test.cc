@@ -4,7 +4,6 @@
 
 #include "services/common/base/client_roles.h"
 #include "services/common/base/errors.h"
-#include "services/common/base/released_errors.h"
 #include "services/common/base/status.h"
 #include "services/common/base/status_fields.h"
 
@@ -34,31 +33,6 @@ TEST(ErrorFieldsTest, AStatusKeepsItsCodeAndItsFieldsWhenItIsAnnotated) {
   EXPECT_EQ(V2CodeOf(status), 42800);
   EXPECT_EQ(FieldsOf(errors::PreconditionFailed("no")), ErrorFields());
   EXPECT_TRUE(WithReason(absl::OkStatus(), Reason::kOtherEpoch).ok());
-}
-
-TEST(ReleasedErrorsTest, TheTextCountsOnlyIfNoFieldsHaveCome) {
-  const std::string_view text = "topic 'a' is over its quota of 1 messages a second; try again in 250 ms";
-
-  EXPECT_EQ(released::FieldsOfAnswer("", text), (ErrorFields{Reason::kOverQuota, 250}));
-  EXPECT_EQ(released::FieldsOfAnswer("over_quota=9", text), (ErrorFields{Reason::kOverQuota, 9}));
-  EXPECT_EQ(released::FieldsOfAnswer("unheard_of", text), ErrorFields());
-}
-
-// These are the sentences of released servers.
-TEST(ReleasedErrorsTest, TheirTextsBecomeFields) {
-  const auto said = std::to_array<std::pair<std::string_view, ErrorFields>>({
-      {"batch 0: repeat this send to topic 't' with epoch 11400714819323198485",
-       {Reason::kOtherEpoch, 11400714819323198485U}},
-      {"the members of group 'g' already have 32 different filters in topic 't'", {Reason::kTooManyFilters}},
-      {"topic 't' is not on shard 'a', but on 'b'", {Reason::kTopicOnOtherShards}},
-      {"transaction 'x' is not of shard 'a'", {Reason::kTransactionOfOtherShard}},
-      {"offset service: topic 't': shard 'a' is being drained", {Reason::kShardIsDrained}},
-      {"acknowledged entries are lost: this replica has committed entries up to 9", {Reason::kLogContradicted}},
-      {"node 1 knows that this log reached 9, but it ends at 3: durable entries are gone", {Reason::kLogSetBack}},
-      {"the disk of shard 'a' has less than 9 bytes free (broker.disk.refuse_bytes)", {Reason::kDiskBelowLimit}},
-      {"topic 't' does not exist", {}},
-  });
-  for (const auto& [text, fields] : said) EXPECT_EQ(released::FieldsInText(text), fields) << text;
 }
 
 TEST(ClientRolesTest, OnlyTheLastPartOfAnIdIsItsRole) {

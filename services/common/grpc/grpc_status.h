@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "absl/status/status.h"
-#include "services/common/base/released_errors.h"
+#include "services/common/base/error_fields.h"
 #include "services/common/base/status_fields.h"
 
 // An error on its way to another process, with its fields. The codes of Abseil and of gRPC have the same numbers.
@@ -22,7 +22,7 @@ inline grpc::Status ToGrpc(const absl::Status& status) {
 
 // `encoded` is the value of that trailer, or empty.
 inline absl::Status FromGrpc(int code, std::string_view text, std::string_view encoded) {
-  return WithFields({static_cast<absl::StatusCode>(code), text}, released::FieldsOfAnswer(encoded, text));
+  return WithFields({static_cast<absl::StatusCode>(code), text}, DecodeErrorFields(encoded));
 }
 
 // `call` has ended with `status`.

@@ -112,7 +112,7 @@ class Reader {
     else rights.service = Bool(what, key, value);
   }
 
-  // A doubtful entry is only a warning, because servers must go on starting with the files that earlier versions took.
+  // A doubtful entry is only a warning, because servers must go on starting with the files that they have always taken.
   void ReadGrants(const std::string& what, const std::string& key, const YAML::Node& value, std::vector<std::string>& granted, std::vector<std::string>& denied) {
     const std::vector<std::string> entries = Texts(what, key, value);
     for (size_t i = 0; i < entries.size(); ++i) {
@@ -123,7 +123,7 @@ class Reader {
         if (!CanMatch(entries[i])) Warning(EntryOf(value, i), absl::StrCat(entry, " can never match, so it grants nothing; ", kNameRule));
       } else if (CanMatch(*denial)) {
         denied.push_back(*denial);
-        Warning(EntryOf(value, i), absl::StrCat(entry, " counts as a denial here, but earlier versions ignore it; write deny: {", key, ": [NAME]}"));
+        Warning(EntryOf(value, i), absl::StrCat(entry, " counts as a denial; write deny: {", key, ": [NAME]}"));
       } else {
         denied.push_back("*");
         Warning(EntryOf(value, i), absl::StrCat(entry, " looks like a denial but can never match, so it denies everything; write deny: {", key, ": [NAME]}"));

@@ -3,7 +3,6 @@
 #include <string_view>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "services/broker/stream/stream_handler.h"
 #include "services/common/base/status_fields.h"
 #include "services/gateway/passed_call_handler.h"
@@ -17,8 +16,7 @@ absl::Status EndOfLeg(const absl::Status& status, int v2_code, std::string_view 
   const absl::Status made = ErrorWithV2Code(v2_code, status.code(), status.message());
   if (HasV2Code(made)) return WithFields(made, FieldsOf(status));
   if (absl::IsAborted(status)) return errors::HaNotAvailable(status.message());
-  if (!absl::IsUnimplemented(status)) return WithFields(ErrorOf(status, leader), FieldsOf(status));
-  return absl::UnimplementedError(absl::StrCat(leader, " is too old for streams; upgrade it"));
+  return WithFields(ErrorOf(status, leader), FieldsOf(status));
 }
 
 }  // namespace
