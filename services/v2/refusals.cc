@@ -65,6 +65,7 @@ void Refusals::Count(const Refusal& refusal) {
   if (now - row.last_moment >= kMoment) {
     ++row.moments;
     row.last_moment = now;
+    run.error = ShownText(refusal.error, kLongestError);
   }
   const bool is_lasting =
       row.lasting != nullptr || row.moments >= kLastingMoments || (run.calls >= kLastingCalls && !refusal.is_outage);

@@ -52,6 +52,17 @@ TEST_F(RefusalsTest, RefusalsLastAlsoIfEachComesFromAnotherClientAndEndAfterAQui
   EXPECT_TRUE(refusals_.Lasting().empty());
 }
 
+TEST_F(RefusalsTest, TheErrorIsARecentOneAlthoughTheClientThatIsNamedStays) {
+  Refuse(3, absl::Seconds(30));
+
+  clock_.Advance(Refusals::kMoment);
+  refusals_.Count({.wish = {CallKind::kSend, "orders"}, .reason = "FORBIDDEN", .error = "another cause"});
+
+  ASSERT_EQ(refusals_.Lasting().size(), 1U);
+  EXPECT_EQ(refusals_.Lasting()[0].error, "another cause");
+  EXPECT_EQ(refusals_.Lasting()[0].client, "script-3 (shop)");
+}
+
 TEST_F(RefusalsTest, ABurstLastsAtOnceUnlessALeaderChanges) {
   Refuse(2000, absl::Milliseconds(1), "moving", /*is_outage=*/true);
   Refuse(72, absl::Milliseconds(1));
