@@ -12,7 +12,7 @@
 namespace fulmar::members {
 namespace {
 
-constexpr size_t kMostRegistries = 256;
+constexpr size_t kMostRegistries = 256, kMostCopies = 16;
 constexpr int kRoundsOfRegistry = 10;  // A registry calls the offset service in each of its own rounds.
 constexpr int kRoundsOfPatience = 3;   // A restart or a lost packet takes fewer.
 
@@ -114,7 +114,6 @@ void Directory::Load(const v1::Stored& stored) {
   if (has_same_offset || !stored.has_own()) forgotten_registries_ = SetOf(stored.forgotten_registries());
   if (!has_same_offset) return;
   const bool is_offset = role() == v1::ROLE_OFFSET;
-  if (is_offset && stored.proposed_cluster() != 0) Enter(Stage::kProposed, stored.proposed_cluster());
   if (stored.cluster() != 0) Enter(is_offset ? Stage::kAgreed : Stage::kFollowed, stored.cluster());
   offset_history_ = stored.offset_history();
   offset_ = {0, {}, AddressesIn(stored.offset())};
@@ -127,7 +126,6 @@ void Directory::Load(const v1::Stored& stored) {
 std::string Directory::Text() const {
   v1::Stored stored;
   stored.set_cluster(cluster());
-  stored.set_proposed_cluster(proposed());
   stored.set_offset_history(offset_history_);
   StoreLog(ListOf(options_.replicas), own_.all(), *stored.mutable_own());
   if (role() == v1::ROLE_BROKER) {
@@ -242,7 +240,6 @@ void Directory::Know(OwnLog log) {
 v1::Card Directory::card() const {
   v1::Card card = options_.self;
   card.set_cluster(cluster());
-  card.set_proposed_cluster(proposed());
   card.set_log_identity(log_.identity);
   card.set_history(log_.history.id);
   card.set_term(log_.term);
@@ -276,6 +273,10 @@ std::set<std::string> Directory::ToAsk() const {
 
 void Directory::Hear(const v1::Card& caller) {
   if (IsOwnReplica(caller)) own_.Hear(caller);
+  if (IsCopy(caller) && (copies_.size() < kMostCopies || copies_.contains(caller.process()))) {
+    Copy& copy = copies_[caller.process()];
+    copy = {.card = caller, .rounds = copy.rounds};
+  }
   if (!IsOfCluster(caller)) return;
   TakeForgotten(caller);
   const bool has_room = named_registries_.size() < kMostRegistries || named_registries_.contains(caller.address());
@@ -309,6 +310,7 @@ void Directory::Take(Answers answers, uint64_t random) {
   for (const auto& [address, answer] : of_own_role) {
     if (answer.card && IsStranger(*answer.card)) own_.DropStranger(address);
   }
+  TakeCopies();
   if (role() != v1::ROLE_REGISTRY) TakeRegistries();
   std::map<std::string, int> useless;
   for (const auto& [address, answer] : of_own_role) {
@@ -319,34 +321,56 @@ void Directory::Take(Answers answers, uint64_t random) {
   useless_ = std::move(useless);
 }
 
-// The leader proposes a number, which counts once its log has it. In older formats, it counts once a majority has
-// stored the proposal. So a leader that dies at that moment does not come back as a stranger.
+// An empty process with the id of a member is no copy, and learns from OwnerOfId() that it must wait.
+bool Directory::IsCopy(const v1::Card& card) const {
+  const auto address = own_.all().find(card.replica());
+  if (address == own_.all().end() || !IsOwnReplica(card) || card.members().empty()) return false;
+  const v1::Card* const member = CardAt(address->second, role());
+  return member != nullptr && IsOwnReplica(*member) && member->replica() == card.replica() &&
+         member->process() != card.process();
+}
+
+// A replica that has restarted looks like a copy until it has answered, so a copy counts only after some rounds.
+void Directory::TakeCopies() {
+  for (auto& [process, copy] : copies_) {
+    copy.rounds = std::min(copy.rounds + 1, kRoundsOfPatience);
+    ++copy.silent_rounds;
+  }
+  std::erase_if(copies_, [this](const auto& one) {
+    return one.second.silent_rounds > kRoundsOfPatience || !IsCopy(one.second.card);
+  });
+}
+
+std::set<std::string> Directory::CopiesOf(uint64_t id) const {
+  std::set<std::string> addresses;
+  for (const auto& [process, copy] : copies_) {
+    if (copy.card.replica() == id && copy.rounds == kRoundsOfPatience) addresses.insert(copy.card.address());
+  }
+  return addresses;
+}
+
+// The leader proposes a number, which counts once its log has it. So a leader that dies at that moment does not come
+// back as a stranger.
 void Directory::AgreeOnCluster(uint64_t random) {
   if (stage_ == Stage::kLogged) return;
   std::set<std::string> others;
-  std::vector<uint64_t> proposals;  // of the other voters
+  size_t other_voters = 0;  // that answer
   for (const auto& [id, address] : own_.all()) {
     const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
     if (card == nullptr || card->role() != v1::ROLE_OFFSET || card->replica() != id || HasOtherHistory(*card)) continue;
     // A server that has run alone has a log of its own, whatever its list names.
     if (knows_log_ && (log_.members.empty() || log_.members.contains(id))) others.insert(address);
-    if (log_.voters.contains(id)) proposals.push_back(card->proposed_cluster());
+    if (log_.voters.contains(id)) ++other_voters;
     const bool is_followed = id == log_.leader && card->leads() && card->term() == log_.term;
     if (is_followed && card->cluster() != 0) Enter(Stage::kAgreed, card->cluster());
   }
   // An empty replica is bound to nothing, and the first one to answer may have been a stranger.
   if (cluster() != 0 && !log_.members.empty()) return;
   if (const v1::Card* const known = CommonestService(others)) return Enter(Stage::kAgreed, known->cluster());
-  if (!log_.voters.contains(options_.self.replica())) return;
-  const auto is_majority = [this](size_t other_voters) { return 2 * (other_voters + 1) > log_.voters.size(); };
-  for (const uint64_t proposal : proposals) {
-    if (proposal != 0 && (stage_ == Stage::kUnknown || proposal < number_)) Enter(Stage::kProposed, proposal);
-  }
-  if (stage_ == Stage::kUnknown && log_.leader == options_.self.replica() && is_majority(proposals.size()))
+  // A log that was just migrated has no cluster yet, but a majority of its replicas has it in their files.
+  const bool has_heard_majority = 2 * (other_voters + 1) > log_.voters.size();
+  if (stage_ == Stage::kUnknown && log_.leader == options_.self.replica() && has_heard_majority)
     Enter(Stage::kProposed, random | 1);
-  if (stage_ == Stage::kProposed && log_.history.id == 0 &&
-      is_majority(static_cast<size_t>(std::ranges::count(proposals, number_))))
-    Enter(Stage::kAgreed, number_);
 }
 
 // A service that was restored has another history, and one that was emptied has another cluster. Either is believed
@@ -456,10 +480,6 @@ std::set<std::string> Directory::OffsetEndpoints() const {
     const v1::Card* const card = CardAt(address, v1::ROLE_OFFSET);
     return card != nullptr && (card->role() != v1::ROLE_OFFSET || IsStranger(*card));
   });
-  for (const std::string& address : options_.offset_endpoints) {
-    if (HasAnswered(address) && CardAt(address, v1::ROLE_OFFSET) == nullptr)
-      useful.insert(address);  // of an earlier version
-  }
   return useful.empty() ? endpoints : useful;
 }
 
@@ -473,7 +493,7 @@ std::set<std::string> Directory::Registries() const {
   std::erase_if(registries, [this](const std::string& address) {
     if (role() == v1::ROLE_OFFSET) return !HasAnswered(address);
     const v1::Card* const card = CardAt(address, v1::ROLE_REGISTRY);
-    const bool is_back = HasAnswered(address) && (card == nullptr || !IsStranger(*card));
+    const bool is_back = card != nullptr && !IsStranger(*card);
     return forgotten_registries_.contains(address) && !is_back;
   });
   return registries;
@@ -492,7 +512,7 @@ std::string Directory::AnsweringOffset() const {
 std::string Directory::AnsweringRegistry() const {
   for (const std::string& address : Registries()) {
     const v1::Card* const card = CardAt(address, v1::ROLE_REGISTRY);
-    if (HasAnswered(address) && (card == nullptr || !IsStranger(*card))) return address;
+    if (card != nullptr && !IsStranger(*card)) return address;
   }
   return "";
 }

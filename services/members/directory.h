@@ -83,21 +83,21 @@ class Directory {
   bool IsOwnReplica(const v1::Card& card) const;
   // Why the process at this address has been of no use for some rounds; empty if it is of use.
   std::string ProblemWith(const std::string& address) const;
+  // The addresses of processes that keep calling as this replica of the own log, while another one answers as it.
+  std::set<std::string> CopiesOf(uint64_t id) const;
 
  private:
-  // How sure this process is of its cluster's number. A majority agrees on it only in logs of older formats.
+  // How sure this process is of its cluster's number. kAgreed has it from its file or from other replicas.
   //
   //   offset service   kUnknown ─► kProposed ─► kAgreed ◄─► kLogged      (each may skip stages)
   //   the others       kUnknown ─► kFollowed
   enum class Stage : uint8_t { kUnknown, kProposed, kAgreed, kLogged, kFollowed };
   void Enter(Stage stage, uint64_t number);
-  uint64_t proposed() const { return stage_ == Stage::kProposed ? number_ : 0; }
   void TakeClusterOfLog();
 
   v1::Role role() const { return options_.self.role(); }
   void Load(const v1::Stored& stored);
-  // Of a process with several services, it is that of `wanted`. Null: it did not answer in the last round, or has no
-  // card.
+  // Of a process with several services, it is that of `wanted`. Null: it did not answer in the last round.
   const v1::Card* CardAt(const std::string& address, v1::Role wanted) const;
   // Those of the last round, with the cards that CardAt() gives.
   Answers AnswersOf(v1::Role wanted) const;
@@ -119,6 +119,9 @@ class Directory {
   void FollowOffsetService();
   void TakeRegistries();
   void TakeForgotten(const v1::Card& card);
+  // Whether another process than the one of this card answers at the address of its replica.
+  bool IsCopy(const v1::Card& card) const;
+  void TakeCopies();
 
   const Options options_;
   OwnLog log_;
@@ -132,6 +135,11 @@ class Directory {
   std::set<std::string> forgotten_registries_;
   Answers answers_;                     // of the last round
   std::map<std::string, int> useless_;  // for how many rounds in a row
+  struct Copy {
+    v1::Card card;
+    int rounds = 0, silent_rounds = 0;  // since its first call, and since its last one
+  };
+  std::map<uint64_t, Copy> copies_;  // by process
 };
 
 }  // namespace fulmar::members

@@ -56,11 +56,11 @@ class DirectoryTest : public testing::Test {
   // Starts the offset service of another cluster.
   void StartStranger(const std::string& address, uint64_t id) {
     Directory& stranger = StartOffset(address, id, {});
-    stranger.Know({.term = 99, .leader = id, .members = {id}, .voters = {id}});
-    stranger.Take({}, 4711);
+    stranger.Know({.term = 99, .leader = id, .history = {.cluster = 4711, .id = 47}, .members = {id}, .voters = {id}});
   }
 
-  void Elect(uint64_t leader, const std::set<uint64_t>& members, History history = {}) {
+  void Elect(uint64_t leader, const std::set<uint64_t>& members) { Elect(leader, members, history_); }
+  void Elect(uint64_t leader, const std::set<uint64_t>& members, History history) {
     ++term_;
     for (auto& [address, one] : running_) {
       if (one.card().role() == v1::ROLE_OFFSET && members.contains(one.card().replica()))
@@ -72,7 +72,7 @@ class DirectoryTest : public testing::Test {
     for (const std::string& address : one.ToAsk()) {
       const auto other = running_.find(address);
       if (other == running_.end()) {
-        answers[address] = {.silence = older_.contains(address) ? "" : "refused"};
+        answers[address] = {.silence = "refused"};
         continue;
       }
       other->second.Hear(one.card());
@@ -83,13 +83,23 @@ class DirectoryTest : public testing::Test {
   void Settle(int rounds = 6) {
     for (int round = 0; round < rounds; ++round) {
       for (auto& [address, one] : running_) RoundOf(one);
+      for (auto& [address, one] : running_) LogProposalOf(one);
     }
+  }
+  // A test that gives a log its history also decides when that log gets its cluster.
+  void LogProposalOf(const Directory& leader) {
+    const v1::Card card = leader.card();
+    if (leader.ClusterToLog() == 0 || card.history() != 0) return;
+    std::set<uint64_t> members;
+    for (const v1::Member& member : card.members()) members.insert(member.id());
+    history_ = {.cluster = leader.ClusterToLog(), .id = leader.ClusterToLog()};
+    Elect(card.replica(), members);
   }
   Directory& At(const std::string& address) { return running_.at(address); }
 
   const Addresses founders_ = {{1, "o:1"}, {2, "o:2"}, {3, "o:3"}};
   std::map<std::string, Directory> running_;
-  std::set<std::string> older_;  // programs without cards
+  History history_;  // that the offset service's log has got by itself
   uint64_t random_ = 100, term_ = 0;
 };
 
@@ -126,7 +136,7 @@ TEST_F(DirectoryTest, APeerKeepsCallingALeaderThatLearnsTheClusterFirst) {
 TEST_F(DirectoryTest, LeaderThatDiesWhileItProposesAnIdentityComesBackAsAMember) {
   RoundOf(At("o:1"));
   const std::string stored = At("o:1").Text();
-  ASSERT_NE(At("o:1").card().proposed_cluster(), 0);
+  ASSERT_NE(At("o:1").ClusterToLog(), 0);
   running_.erase("o:1");
   Elect(2, {1, 2, 3});
   Settle();
@@ -152,13 +162,18 @@ TEST_F(DirectoryTest, ALogWithAHistoryDecidesOnTheCluster) {
   EXPECT_EQ(At("o:1").ClusterToLog(), 0);
 }
 
-TEST_F(DirectoryTest, FinalisingKeepsTheClusterThatWasAgreed) {
-  Settle();
-  const uint64_t agreed = At("o:1").cluster();
-
+TEST_F(DirectoryTest, AMigratedLogKeepsTheClusterThatAMajorityHasInItsFiles) {
+  running_.erase("o:1");
+  running_.erase("o:3");
   Elect(2, {1, 2, 3}, {.id = 10});
+  Settle();
+  EXPECT_EQ(At("o:2").ClusterToLog(), 0) << "its own file lacks the number, and it has heard nobody";
 
-  EXPECT_EQ(At("o:2").ClusterToLog(), agreed);
+  StartOffset("o:1", 1, founders_, "cluster: 4711");
+  Elect(2, {1, 2, 3}, {.id = 10});
+  Settle();
+
+  EXPECT_EQ(At("o:2").ClusterToLog(), 4711);
 }
 
 TEST_F(DirectoryTest, AStrangerGetsNoMembersAddressBeforeEitherSideKnowsItsCluster) {
@@ -226,6 +241,23 @@ TEST_F(DirectoryTest, CopyOfAReplicaGetsNoAddressWhileTheOriginalAnswers) {
   running_.erase("o:3");
   Settle();
   EXPECT_THAT(At("o:1").replicas(), testing::Contains(Pair(3, "copy:3")));
+}
+
+TEST_F(DirectoryTest, CopyOfAReplicaIsNamedWhileItRunsButARestartedReplicaIsNot) {
+  Settle();
+  const Directory::OwnLog log = {.history = history_, .members = {1, 2, 3}, .voters = {1, 2, 3}};
+  StartOffset("o:3", 3, founders_, At("o:3").Text()).Know(log);
+  RoundOf(At("o:3"));
+  EXPECT_THAT(At("o:1").CopiesOf(3), IsEmpty());
+
+  StartOffset("copy:3", 3, founders_, At("o:3").Text()).Know(log);
+  Settle();
+  EXPECT_THAT(At("o:1").CopiesOf(3), ElementsAre("copy:3"));
+  EXPECT_THAT(At("o:1").CopiesOf(2), IsEmpty());
+
+  running_.erase("copy:3");
+  Settle();
+  EXPECT_THAT(At("o:1").CopiesOf(3), IsEmpty());
 }
 
 TEST_F(DirectoryTest, EmptyReplicaFindsTheOwnerOfItsIdAsLongAsThatAnswers) {
@@ -341,18 +373,6 @@ TEST_F(DirectoryTest, AFollowerWhereTheServiceWasLeadsToARestoredOneElsewhere) {
   Settle();
 
   EXPECT_EQ(broker.AnsweringOffset(), "new:1");
-}
-
-TEST_F(DirectoryTest, ProgramsWithoutCardsAreCalledAsConfigured) {
-  running_.clear();
-  older_ = {"o:1", "o:2", "r:1"};
-  Directory& broker = StartBroker({"o:1", "o:2", "o:3"});
-
-  Settle();
-
-  EXPECT_THAT(broker.OffsetEndpoints(), ElementsAre("o:1", "o:2", "o:3"));
-  EXPECT_THAT(broker.Registries(), ElementsAre("r:1"));
-  EXPECT_THAT(broker.ProblemWith("o:1"), IsEmpty());
 }
 
 TEST_F(DirectoryTest, BrokerLearnsOfRegistriesAndKeepsThemWhileTheOffsetServiceIsAway) {

@@ -14,7 +14,7 @@ namespace fulmar::members {
 
 // What came of asking one address.
 struct Answer {
-  std::optional<v1::Card> card = {};  // A program of an earlier version answers, but has no card.
+  std::optional<v1::Card> card = {};  // It is missing if the process did not answer.
   std::string silence = {};           // Why it did not answer; empty if it did.
 };
 using Answers = std::map<std::string, Answer>;
@@ -45,7 +45,7 @@ class LogAddresses {
 
   // A replica has called, and has said where it is.
   void Hear(const v1::Card& caller);
-  // A registry has said where the replicas are. Programs of earlier versions are found only in this way.
+  // A registry has said where the replicas are.
   void Meet(const Addresses& announced);
 
   std::set<std::string> ToAsk() const;

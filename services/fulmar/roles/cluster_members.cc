@@ -182,6 +182,7 @@ std::vector<admin::v1::ServiceStatus> ClusterMembers::Known() const {
     admin::v1::ServiceStatus& row = add(NameOf(service()), address);
     row.set_log(link_->log_name());
     row.set_replica(id);
+    for (const std::string& copy : directory.CopiesOf(id)) row.add_copies(copy);
   }
   return known;
 }
