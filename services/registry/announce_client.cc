@@ -36,7 +36,6 @@ class RemoteAnnounceSink::Stream final : public common::ClientStream<v1::Announc
         announcement.clear_topics();
         announcement.clear_full();
         announcement.clear_deletions();
-        announcement.clear_deleted_topics();
       }
       announcement.add_topics()->Swap(&topic);
     }

@@ -20,7 +20,6 @@ v1::Announcement ToProto(const Announcement& announcement) {
   proto.set_full(announcement.full);
   for (const index::TopicDefinition& topic : announcement.topics) proto.add_topics()->set_definition(index::Encode(topic));
   for (const DeletedTopic& topic : announcement.deleted_topics) {
-    proto.add_deleted_topics(topic.name);
     proto.add_deletions()->set_name(topic.name);
     proto.mutable_deletions()->rbegin()->set_version(topic.version);
   }
@@ -51,8 +50,6 @@ absl::StatusOr<Announcement> FromProto(const v1::Announcement& proto) {
     announcement.topics.push_back(std::move(definition));
   }
   for (const v1::DeletedTopic& topic : proto.deletions()) announcement.deleted_topics.emplace_back(topic.name(), topic.version());
-  if (!proto.deletions().empty()) return announcement;
-  for (const std::string& topic : proto.deleted_topics()) announcement.deleted_topics.emplace_back(topic);
   return announcement;
 }
 

@@ -111,9 +111,11 @@ void RouteTable::TakeLocked(const Announcement& announcement) {
   for (const DeletedTopic& deleted : announcement.deleted_topics) {
     const auto known = topics_.find(deleted.name);
     if (known == topics_.end()) continue;
-    if (deleted.version != 0 && known->second.version > deleted.version) doubted_.insert(deleted.name);
     // It may have been made again, perhaps elsewhere.
-    if (deleted.version == 0 ? !index::IsHeldBy(known->second, announcement.shard) : known->second.version > deleted.version) continue;
+    if (known->second.version > deleted.version) {
+      doubted_.insert(deleted.name);
+      continue;
+    }
     CountLocked(known->second, -1);
     topics_.erase(known);
   }

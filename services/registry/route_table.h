@@ -21,10 +21,8 @@
 namespace fulmar::registry {
 
 struct DeletedTopic {
-  DeletedTopic(std::string topic, uint64_t deletion = 0) : name(std::move(topic)), version(deletion) {}  // NOLINT
-  DeletedTopic(const char* topic) : name(topic) {}                                                        // NOLINT
   std::string name;
-  uint64_t version = 0;  // of the deletion; 0: an earlier version does not say it
+  uint64_t version = 0;  // of the deletion
 };
 
 // What one broker replica says of itself.
@@ -38,7 +36,7 @@ struct Announcement {
   Endpoint endpoint;      // where clients reach it
   std::string version;    // of the program
   absl::Duration lease = absl::Seconds(15);
-  uint64_t log = 0;       // tells the shard's log from others of the same name; 0: it has none yet, or an earlier version
+  uint64_t log = 0;       // tells the shard's log from others of the same name; 0: it has none yet
   bool full = false;      // `topics` is the whole set, not a change
   std::vector<index::TopicDefinition> topics;
   std::vector<DeletedTopic> deleted_topics;

@@ -252,7 +252,7 @@ TEST_F(RouteTableTest, ALogThatDoesNotServeKeepsOutNobodyWhoDoes) {
   EXPECT_FALSE(table_.Announce(stranger).accepted);
 }
 
-// While a log is young its replicas cannot say which it is, and brokers of earlier versions never can.
+// While a log is young its replicas cannot say which it is.
 TEST_F(RouteTableTest, AReplicaThatDoesNotKnowItsLogTakesNobodysPlace) {
   Announcement first = From("s1", 1, 5, 1001), young = From("s1", 1, 0, 2001), other = From("s1", 2, 0, 2002);
   first.log = 0xa;
@@ -263,19 +263,18 @@ TEST_F(RouteTableTest, AReplicaThatDoesNotKnowItsLogTakesNobodysPlace) {
   young.endpoint = first.endpoint;
   EXPECT_TRUE(table_.Announce(young).accepted) << "it was started again with an empty folder";
   EXPECT_TRUE(table_.Announce(From("s2", 1, 5, 1)).accepted);
-  EXPECT_TRUE(table_.Announce(From("s2", 1, 6, 2)).accepted) << "an earlier version that moved";
+  EXPECT_TRUE(table_.Announce(From("s2", 1, 6, 2)).accepted) << "a young log that has moved";
 }
 
 TEST_F(RouteTableTest, AnOldDeletionDoesNotRemoveATopicThatWasMadeAgain) {
   Announcement first = From("s1", 1, 5, 1), second = From("s2", 1, 5, 2);
-  first.topics = {Topic("t", 7), Topic("u", 7)};
-  first.topics[0].shards = first.topics[1].shards = {"s1"};
+  first.topics = {Topic("t", 7)};
+  first.topics[0].shards = {"s1"};
   table_.Announce(first);
 
-  second.deleted_topics = {{"t", 6}, "u"};
+  second.deleted_topics = {{"t", 6}};
   table_.Announce(second);
   EXPECT_TRUE(table_.FindTopic("t").has_value());
-  EXPECT_TRUE(table_.FindTopic("u").has_value()) << "an earlier version does not say which one; this one is not its own";
 
   second.deleted_topics = {{"t", 8}};
   table_.Announce(second);
