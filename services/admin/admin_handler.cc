@@ -73,7 +73,7 @@ void DeleteIn(index::DefinitionStore& store, index::DeletedRef::Kind kind, Get g
     (store.*remove)(found->name, [&store, ref = index::DeletedRef{kind, found->name, index::IdOf(*found)}, done = std::move(done)](const absl::Status& deleted) mutable {
       if (!deleted.ok()) return std::move(done)(deleted);
       store.Purge(ref, [done = std::move(done)](const absl::Status& purged) mutable {
-        const bool was_not_kept = absl::IsNotFound(purged) || absl::IsUnimplemented(purged);
+        const bool was_not_kept = absl::IsNotFound(purged);
         std::move(done)(was_not_kept ? absl::OkStatus() : purged);
       });
     });

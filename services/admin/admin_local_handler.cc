@@ -202,7 +202,6 @@ void LocalAdminView::ClusterStatus(index::Done<admin::v1::GetClusterStatusRespon
     shard->set_endpoint(self_.endpoint);
     shard->set_version(self_.version);
     for (admin::v1::ServiceStatus& service : other_services_()) {
-      if (service.log() == shard_name_) service.set_index_format_blocking_replica(status->index_format_refused_for);
       if (service.role() == "broker") service.set_format_version(status->format_version);
       *response.add_services() = std::move(service);
     }

@@ -25,11 +25,10 @@ constexpr char kOffsetLog[] = "offset";
 constexpr uint64_t kSmallLag = 1000;    // entries; with more, a replica could not take over at once
 constexpr uint64_t kNoSpace = 1 << 20;  // free bytes; a replica calls itself full only when it needs more
 constexpr absl::Duration kArchiveIsBehind = absl::Minutes(10);
+constexpr absl::Duration kExpiresSoon = absl::Hours(7 * 24);  // as in the alert FulmarCertificateExpires
+constexpr char kNoEndpoint[] = "the one that answers";        // A single server need not know its address.
 
-bool Answers(const ServiceStatus& process) {
-  // An earlier server says only how it is.
-  return process.presence() == v1::PRESENCE_ANSWERS || process.presence() == v1::PRESENCE_UNSPECIFIED;
-}
+bool Answers(const ServiceStatus& process) { return process.presence() == v1::PRESENCE_ANSWERS; }
 
 std::string NameOfLog(const std::string& log) { return log == kOffsetLog ? "the offset service" : log; }
 
@@ -135,8 +134,22 @@ void LookAtLogs(const GetClusterStatusResponse& status, std::vector<Problem>& pr
   }
 }
 
+// A shard and each of its replicas may all say so.
+void LookForMigrations(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  std::map<std::string, std::string> waiting;  // the refusal of each log
+  for (const v1::ShardStatus& shard : status.shards()) {
+    if (ReasonOfProblem(shard) == Reason::kAwaitsMigration) waiting.emplace(shard.name(), shard.problem());
+  }
+  for (const ServiceStatus& process : status.services()) {
+    if (!process.log().empty() && HasCause(process, Reason::kAwaitsMigration))
+      waiting.emplace(process.log(), process.problem());
+  }
+  for (const auto& [log, refusal] : waiting) problems.push_back(OfLog("awaits_migration", log, {{"detail", refusal}}));
+}
+
 // Empty: nothing is wrong, or its replicas tell more.
 std::string_view CodeOfShard(const GetClusterStatusResponse& status, const v1::ShardStatus& shard) {
+  if (ReasonOfProblem(shard) == Reason::kAwaitsMigration) return "";
   if (shard.log().space_exhausted() || ReasonOfProblem(shard) == Reason::kDiskBelowLimit) return "leader_full";
   if (ReasonOfProblem(shard) == Reason::kShortage) return "leader_short";
   if (shard.serving()) return shard.problem().empty() ? "" : "shard_unhealthy";
@@ -253,13 +266,13 @@ void LookAtLimits(const GetClusterStatusResponse& status, std::vector<Problem>& 
 }
 
 void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems) {
-  for (const v1::ProblemCause& cause : CausesOf(process)) {
+  for (const v1::ProblemCause& cause : process.causes()) {
     const Reason reason = ReasonOfCause(cause);
     if (reason == Reason::kStorageFails) {
       problems.push_back(OfProcess("object_storage_fails", process, cause.detail()));
     } else if (reason == Reason::kLogDamaged) {
       problems.push_back(OfProcess("log_damaged", process, cause.detail()));
-    } else if (cause.reason() == kCannotReach) {
+    } else if (IsUnreached(cause)) {
       problems.push_back(OfProcess("cannot_reach", process, cause.detail()));
     } else if (reason == Reason::kIssuerAway) {
       Arguments arguments = OfProcess("issuer_away", process, cause.detail()).arguments;
@@ -275,24 +288,46 @@ void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems)
   }
 }
 
-void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+// A peer has a row for each of its services, but one certificate. The keys are the endpoints.
+std::map<std::string, Problem> ProblemsOfCertificates(const GetClusterStatusResponse& status) {
+  std::map<std::string, Problem> problems;
   for (const ServiceStatus& process : status.services()) {
+    if (!process.has_certificate_expiry() || !status.has_time()) continue;
+    std::optional<Problem> problem = ProblemOfCertificate(process.endpoint().empty() ? kNoEndpoint : process.endpoint(),
+                                                          absl::FromUnixSeconds(process.certificate_expiry().seconds()),
+                                                          absl::FromUnixSeconds(status.time().seconds()));
+    if (problem) problems.emplace(process.endpoint(), *std::move(problem));
+  }
+  return problems;
+}
+
+void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  std::set<std::string> expired;
+  for (const auto& [endpoint, problem] : ProblemsOfCertificates(status)) {
+    problems.push_back(problem);
+    if (problem.code == "certificate_expired") expired.insert(endpoint);
+  }
+  for (const ServiceStatus& process : status.services()) {
+    // The advice for a silent process is to start or replace it, but this one runs.
+    if (!Answers(process) && expired.contains(process.endpoint())) continue;
     if (process.presence() == v1::PRESENCE_NEVER_SEEN) {
       problems.push_back(OfProcess("never_seen", process, ""));
     } else if (!Answers(process)) {
       problems.push_back(OfProcess(CodeOfSilent(status, process), process, process.problem()));
-    } else if (!process.serving()) {
-      problems.push_back(OfProcess(CodeOfNotServing(status, process), process, process.problem()));
-    } else {
+    } else if (process.serving()) {
       LookAtServing(process, problems);
+    } else if (!HasCause(process, Reason::kAwaitsMigration)) {
+      problems.push_back(OfProcess(CodeOfNotServing(status, process), process, process.problem()));
     }
+    if (!process.copies().empty())
+      problems.push_back(OfProcess("replica_copied", process, absl::StrJoin(process.copies(), " and ")));
   }
 }
 
 void LookAtAccess(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
   std::set<std::string> open;
   for (const ServiceStatus& process : status.services()) {
-    if (process.open()) open.insert(process.endpoint().empty() ? "the one that answers" : process.endpoint());
+    if (process.open()) open.insert(process.endpoint().empty() ? kNoEndpoint : process.endpoint());
   }
   if (!open.empty()) problems.push_back(MakeProblem("open_to_everybody", {{"endpoints", absl::StrJoin(open, ", ")}}));
 }
@@ -347,17 +382,6 @@ void LookAtLosses(const GetClusterStatusResponse& status, std::vector<Problem>& 
                              : WaitFor(status, "name_reserved", deleted.awaited_shards(0), arguments));
     }
   }
-}
-
-// One note for each shard, although all its replicas may say so.
-void LookAtFormats(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
-  std::map<std::string, uint64_t> blocking;
-  for (const ServiceStatus& process : status.services()) {
-    if (process.index_format_blocking_replica() != 0)
-      blocking.emplace(process.log(), process.index_format_blocking_replica());
-  }
-  for (const auto& [log, replica] : blocking)
-    problems.push_back(OfLog("index_format_refused", log, {{"replica", absl::StrCat(replica)}}));
 }
 
 // One replica of a log is backed up, and that may be one that does not answer.
@@ -468,6 +492,7 @@ void SortWorstFirst(std::vector<Problem>& problems) {
 
 std::vector<Problem> ProblemsOf(const GetClusterStatusResponse& status) {
   std::vector<Problem> problems;
+  LookForMigrations(status, problems);
   LookAtLogs(status, problems);
   LookAtShards(status, problems);
   LookForOffsetService(status, problems);
@@ -478,12 +503,34 @@ std::vector<Problem> ProblemsOf(const GetClusterStatusResponse& status) {
   LookAtFreeSpace(status, problems);
   LookAtClocks(status, problems);
   LookAtAccess(status, problems);
-  LookAtFormats(status, problems);
   LookAtFormatVersions(status, problems);
   LookAtZones(status, problems);
   LookAtBackups(status, problems);
   SortWorstFirst(problems);
   return problems;
+}
+
+std::optional<Problem> ProblemOfCertificate(const std::string& endpoint, absl::Time expiry, absl::Time now) {
+  if (expiry - now > kExpiresSoon) return std::nullopt;
+  return MakeProblem(expiry <= now ? "certificate_expired" : "certificate_expires",
+                     {{"endpoint", endpoint}, {"time", TimeText(absl::ToUnixSeconds(expiry))}});
+}
+
+bool MayComeOfBeingCutOff(std::string_view code) {
+  return code == "shard_without_majority" || code == "offset_without_majority" || code == "shard_away" ||
+         code == "offset_away" || code == "no_broker";
+}
+
+std::set<std::string> CutOffEndpoints(const GetClusterStatusResponse& isolated, const GetClusterStatusResponse& whole) {
+  std::set<std::string> running, cut_off;
+  for (const ServiceStatus& process : isolated.services()) {
+    if (Answers(process)) running.insert(process.endpoint());
+  }
+  for (const ServiceStatus& process : whole.services()) {
+    const bool is_apart = !Answers(process) || std::ranges::any_of(process.causes(), IsUnreached);
+    if (is_apart && running.contains(process.endpoint())) cut_off.insert(process.endpoint());
+  }
+  return cut_off;
 }
 
 bool IsArchiveGroup(std::string_view name) { return name.starts_with("fulmar-archive"); }

@@ -1,6 +1,8 @@
 #ifndef FULMAR_ADMIN_CLUSTER_PROBLEMS_H_
 #define FULMAR_ADMIN_CLUSTER_PROBLEMS_H_
 
+#include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,6 +16,16 @@ namespace fulmar::admin {
 
 // What is wrong with a cluster, the worst first.
 std::vector<Problem> ProblemsOf(const v1::GetClusterStatusResponse& status);
+
+// Returns nothing while the certificate is good for more than a week.
+std::optional<Problem> ProblemOfCertificate(const std::string& endpoint, absl::Time expiry, absl::Time now);
+
+// A server cannot tell whether the others are down or it is cut off from them. With a problem of such a code, only a
+// client that asks another server can.
+bool MayComeOfBeingCutOff(std::string_view code);
+// Returns the processes that answer in `isolated`, but that in `whole` are silent or cannot reach the others.
+std::set<std::string> CutOffEndpoints(const v1::GetClusterStatusResponse& isolated,
+                                      const v1::GetClusterStatusResponse& whole);
 
 // An archive is a client, so only its group tells how it is.
 bool IsArchiveGroup(std::string_view name);

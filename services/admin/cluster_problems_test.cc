@@ -120,9 +120,9 @@ TEST_F(ZoneProblemsTest, AProcessWithoutAZoneIsNamedIfOthersHaveOne) {
 }
 
 TEST_F(ClusterProblemsTest, EachIssuerThatIsAwayIsAProblemOfItsOwn) {
-  status.mutable_services(0)->set_problem(
-      "no keys from the issuer a: https://a: timeout\nno keys from the issuer b: https://b: refused\nacl.yaml:3: "
-      "wrong");
+  *status.mutable_services(0)->add_causes() = MakeCause(Reason::kIssuerAway, "https://a: timeout", "a");
+  *status.mutable_services(0)->add_causes() = MakeCause(Reason::kIssuerAway, "https://b: refused", "b");
+  *status.mutable_services(0)->add_causes() = MakeCause(Reason::kFileRefused, "acl.yaml:3: wrong");
   ASSERT_THAT(Codes(), ElementsAre("issuer_away", "issuer_away", "file_refused"));
   EXPECT_THAT(ProblemsOf(status)[1].text, HasSubstr("the issuer b: https://b: refused"));
 }
@@ -135,17 +135,54 @@ TEST_F(ClusterProblemsTest, TheCausesOfAProcessCountAndNotItsWords) {
   EXPECT_THAT(ProblemsOf(status)[0].text, HasSubstr("the issuer b: refused"));
 }
 
-TEST(ProblemCausesTest, ReleasedProgramsCanReadTheBeginningsThatServersWrite) {
-  v1::ServiceStatus process;
-  process.set_problem(std::string(kEmptyLog) + "it waits");
-  EXPECT_TRUE(HasCause(process, Reason::kLogEmpty));
+TEST_F(ClusterProblemsTest, ALogThatAwaitsItsMigrationIsNamedOnceWithTheRefusal) {
+  status.mutable_shards(0)->set_serving(false);
+  status.mutable_shards(0)->set_problem("use --migrate");
+  status.mutable_shards(0)->set_problem_reason("awaits_migration");
+  for (const int leader : {2, 5}) {
+    ServiceStatus& process = *status.mutable_services(leader);
+    process.set_serving(false);
+    process.set_problem("use --migrate");
+    *process.add_causes() = MakeCause(Reason::kAwaitsMigration, process.problem());
+  }
 
-  process.set_serving(true);
-  process.set_problem(absl::StrCat(kStorageFails, "a\n", kIssuerAway, "b: c\n", kDoubtfulRights, "d\ne\nf"));
-  std::vector<std::string> causes;
-  for (const v1::ProblemCause& one : CausesOf(process))
-    causes.push_back(absl::StrCat(one.reason(), " ", one.issuer(), " ", one.detail()));
-  EXPECT_THAT(causes, ElementsAre("storage_fails  a", "issuer_away b c", "rights_doubtful  d", "file_refused  e\nf"));
+  ASSERT_THAT(Codes(), ElementsAre("awaits_migration", "awaits_migration"));
+  EXPECT_EQ(ProblemsOf(status)[0].text, "the offset service does not serve until it is migrated: use --migrate");
+  EXPECT_EQ(ProblemsOf(status)[1].severity, Severity::kDown);
+}
+
+TEST_F(ClusterProblemsTest, ACertificateIsNotedInItsLastWeekAndExplainsASilenceAfterwards) {
+  constexpr int64_t kDay = 86'400;
+  status.mutable_services(7)->mutable_certificate_expiry()->set_seconds(10 * kDay);
+  status.mutable_time()->set_seconds(2 * kDay);
+  EXPECT_THAT(Codes(), IsEmpty());
+
+  status.mutable_time()->set_seconds(4 * kDay);
+  EXPECT_THAT(Codes(), ElementsAre("certificate_expires"));
+  Kill("b3:1");
+  EXPECT_THAT(Codes(), ElementsAre("replica_silent", "certificate_expires"));
+
+  status.mutable_time()->set_seconds(10 * kDay);
+  ASSERT_THAT(Codes(), ElementsAre("certificate_expired"));
+  EXPECT_EQ(ProblemsOf(status)[0].text, "the certificate of b3:1 has expired at 1970-01-11T00:00:00Z");
+}
+
+TEST_F(ClusterProblemsTest, ACopyOfAReplicaIsNamedWithBothAddresses) {
+  status.mutable_services(7)->add_copies("copy:1");
+
+  ASSERT_THAT(Codes(), ElementsAre("replica_copied"));
+  EXPECT_THAT(ProblemsOf(status)[0].text, HasSubstr("shard-0 at b3:1 has a copy: a process at copy:1"));
+}
+
+TEST_F(ClusterProblemsTest, AProcessIsCutOffIfItAnswersOnlyInTheViewThatMissesTheOthers) {
+  const GetClusterStatusResponse well = status;
+  for (const char* const endpoint : {"b2:1", "b3:1", "r2:1"}) Kill(endpoint);
+  const GetClusterStatusResponse isolated = std::exchange(status, well);
+  for (const char* const endpoint : {"b1:1", "r2:1"}) Kill(endpoint);
+  status.mutable_services(0)->add_causes()->set_reason(kCannotReach);
+
+  EXPECT_TRUE(MayComeOfBeingCutOff(ProblemsOf(isolated)[0].code));
+  EXPECT_THAT(CutOffEndpoints(isolated, status), ElementsAre("b1:1", "r1:1"));
 }
 
 TEST_F(ClusterProblemsTest, TwoVotersAreWorthANote) {
@@ -160,7 +197,8 @@ TEST_F(ClusterProblemsTest, TwoVotersAreWorthANote) {
 TEST_F(ClusterProblemsTest, AFullDiskAndARefusedFileAreProblemsThoughEverythingServes) {
   status.mutable_replicas(1)->mutable_replicas(2)->set_free_disk_bytes(0);
   status.mutable_replicas(1)->mutable_replicas(2)->set_endpoint("b3:1");
-  status.mutable_services(0)->set_problem("the new certificate is not in force");
+  status.mutable_services(0)->add_causes()->MergeFrom(
+      MakeCause(Reason::kFileRefused, "the new certificate is not in force"));
 
   const std::vector<Problem> problems = ProblemsOf(status);
 
@@ -271,7 +309,8 @@ TEST_F(ClusterProblemsTest, ASickFollowerIsNamedWithItsMachineAndTheCause) {
 }
 
 TEST_F(ClusterProblemsTest, OneProcessCanHaveAFailingStorageAndARefusedFile) {
-  status.mutable_services(5)->set_problem(std::string(kStorageFails) + "no answer\nthe new acl is not in force");
+  *status.mutable_services(5)->add_causes() = MakeCause(Reason::kStorageFails, "no answer");
+  *status.mutable_services(5)->add_causes() = MakeCause(Reason::kFileRefused, "the new acl is not in force");
 
   EXPECT_THAT(Codes(), ElementsAre("object_storage_fails", "file_refused"));
   EXPECT_EQ(ProblemsOf(status)[0].arguments["detail"], "no answer");

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "services/admin/problem_causes.h"
 #include "services/admin/survey_merge.h"
 
@@ -17,9 +18,8 @@ constexpr absl::Duration kAnnouncedWithin = absl::Milliseconds(3500), kBetweenRo
 
 bool HaveAllAnnounced(const admin::v1::GetClusterStatusResponse& status) {
   const auto is_on_its_way = [](const admin::v1::ServiceStatus& process) {
-    const auto is_unreached = [](const admin::v1::ProblemCause& cause) { return cause.reason() == kCannotReach; };
     return (process.role() == "broker" && process.endpoint().empty()) ||
-           std::ranges::any_of(process.causes(), is_unreached);
+           std::ranges::any_of(process.causes(), IsUnreached);
   };
   return !status.shards().empty() && std::ranges::none_of(status.services(), is_on_its_way);
 }
@@ -73,9 +73,19 @@ class ClusterSurvey::Round : public std::enable_shared_from_this<Round> {
         [self = shared_from_this(), process](const grpc::Status& status, const grpc::ClientContext&,
                                              admin::v1::GetClusterStatusResponse& response) {
           if (status.ok()) return self->Take({process, std::move(response)});
-          self->Take(
-              {process, absl::Status(static_cast<absl::StatusCode>(status.error_code()), status.error_message())});
+          self->TakeSilent(process, {static_cast<absl::StatusCode>(status.error_code()), status.error_message()});
         });
+  }
+
+  // The gRPC library says that a handshake has failed, but not what was wrong with the certificate.
+  void TakeSilent(const admin::v1::ServiceStatus& process, const absl::Status& why) {
+    if (!absl::StrContains(why.message(), "handshake")) return Take({process, why});
+    auto take = [self = shared_from_this(),
+                 answer = SurveyAnswer{process, why}](const absl::StatusOr<absl::Time>& expiry) mutable {
+      if (expiry.ok()) answer.asked.mutable_certificate_expiry()->set_seconds(absl::ToUnixSeconds(*expiry));
+      self->Take(std::move(answer));
+    };
+    survey_.self_.read_expiry(process.endpoint(), std::move(take));
   }
 
   void Keep(SurveyAnswer answer) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { answers_.push_back(std::move(answer)); }
@@ -94,7 +104,9 @@ class ClusterSurvey::Round : public std::enable_shared_from_this<Round> {
         }
       }
     }
-    std::move(done_)(MergeSurvey(answers));
+    admin::v1::GetClusterStatusResponse status = MergeSurvey(answers);
+    status.mutable_time()->set_seconds(absl::ToUnixSeconds(survey_.self_.clock.Now()));
+    std::move(done_)(std::move(status));
   }
 
   ClusterSurvey& survey_;

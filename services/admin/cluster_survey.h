@@ -39,6 +39,8 @@ class ClusterSurvey {
     common::Clock& clock;
     common::Executor& executor;
     bool is_registry = false;
+    // Reads when the certificate expires that the process at an endpoint shows.
+    std::function<void(const std::string& endpoint, index::Done<absl::Time> done)> read_expiry;
   };
   ClusterSurvey(common::RpcClients& clients, MakeChannel make_channel, AdminView& view, Self self)
       : clients_(clients), make_channel_(std::move(make_channel)), view_(view), self_(std::move(self)) {}

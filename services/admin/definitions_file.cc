@@ -87,7 +87,7 @@ std::string LinesOf(const v1::Group& group) {
   SettingLines lines;
   lines.AddChoice("mode", "CONSUME_MODE_", v1::ConsumeMode_Name(group.mode()));
   lines.AddChoice("order", "DELIVERY_ORDER_", v1::DeliveryOrder_Name(group.order()));
-  if (group.channels() != v1::CHANNEL_MODE_SHARED)  // Earlier programs can apply a file without it.
+  if (group.channels() != v1::CHANNEL_MODE_SHARED)
     lines.AddChoice("channels", "CHANNEL_MODE_", v1::ChannelMode_Name(group.channels()));
   if (group.from() != v1::START_FROM_EARLIEST || group.earliest_was_chosen())
     lines.AddChoice("from", "START_FROM_", v1::StartFrom_Name(group.from()));

@@ -14,8 +14,6 @@ bool HasAnswered(const v1::ServiceStatus& process) {
   return process.presence() != v1::PRESENCE_SILENT && process.presence() != v1::PRESENCE_NEVER_SEEN;
 }
 
-uint32_t NewestFormatOf(const v1::ServiceStatus& process) { return FormatVersionOf(process.newest_format_version()); }
-
 }  // namespace
 
 uint32_t FormatVersionOfCluster(const v1::GetClusterStatusResponse& status) {
@@ -30,16 +28,21 @@ uint32_t FormatVersionOfCluster(const v1::GetClusterStatusResponse& status) {
 }
 
 absl::Status CheckAllKnowFormat(const v1::GetClusterStatusResponse& status, uint32_t version) {
+  if (const uint32_t now = FormatVersionOfCluster(status); now != 0 && now < kOldestRunningFormat) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the cluster has format version ", now, ", and needs version ", kOldestRunningFormat,
+        " first. Either run version 0.4.0 on all servers and finalise there, or stop all servers and start this "
+        "program on them with --migrate"));
+  }
   std::vector<std::string> reasons;
   for (const v1::ServiceStatus& process : status.services()) {
     // A registry that nobody has ever reached may be one that is to come later, and it keeps no data.
     if (process.presence() == v1::PRESENCE_SILENT) reasons.push_back(absl::StrCat(NameOf(process), " does not answer"));
-    if (HasAnswered(process) && NewestFormatOf(process) < version)
+    if (HasAnswered(process) && process.newest_format_version() < version)
       reasons.push_back(absl::StrCat(NameOf(process), " runs an older program"));
   }
   for (const v1::ShardStatus& shard : status.shards()) {
     if (!shard.serving()) reasons.push_back(absl::StrCat(shard.name(), " does not serve"));
-    // That includes a topic with two ids, of which format version 3 would set one aside.
     if (shard.serving() && shard.format_version() < version && !shard.problem().empty())
       reasons.push_back(absl::StrCat(shard.name(), " has a problem to end first: ", shard.problem()));
   }
@@ -68,8 +71,8 @@ void LookAtFormatVersions(const v1::GetClusterStatusResponse& status, std::vecto
   uint32_t all_know = UINT32_MAX;
   for (const v1::ServiceStatus& process : status.services()) {
     if (!HasAnswered(process)) continue;
-    all_know = std::min(all_know, NewestFormatOf(process));
-    if (NewestFormatOf(process) >= version) continue;
+    all_know = std::min(all_know, process.newest_format_version());
+    if (process.newest_format_version() >= version) continue;
     problems.push_back(MakeProblem("process_too_old", {{"process", NameOf(process)},
                                                        {"role", process.role()},
                                                        {"endpoint", process.endpoint()},

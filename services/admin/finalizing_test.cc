@@ -27,9 +27,9 @@ class FinalizingTest : public ::testing::Test {
       process.set_endpoint(std::string(role) + ":1");
       process.set_serving(true);
       process.set_presence(v1::PRESENCE_ANSWERS);
-      process.set_newest_format_version(2);
+      process.set_newest_format_version(5);
     }
-    SetFormat(1);
+    SetFormat(4);
   }
   void SetFormat(uint32_t version) {
     status.mutable_shards(0)->set_format_version(version);
@@ -40,7 +40,7 @@ class FinalizingTest : public ::testing::Test {
     for (const Problem& problem : ProblemsOf(status)) codes.push_back(problem.code);
     return codes;
   }
-  std::string Refusal() const { return std::string(CheckAllKnowFormat(status, 2).message()); }
+  std::string Refusal() const { return std::string(CheckAllKnowFormat(status, 5).message()); }
 
   v1::GetClusterStatusResponse status;
 };
@@ -48,16 +48,21 @@ class FinalizingTest : public ::testing::Test {
 TEST_F(FinalizingTest, AnUpgradeIsNotedUntilItIsFinal) {
   EXPECT_EQ(Refusal(), "");
   EXPECT_THAT(Codes(), ElementsAre("upgrade_not_finalized"));
-  SetFormat(2);
+  SetFormat(5);
   EXPECT_THAT(Codes(), IsEmpty());
-  EXPECT_THAT(LogsBelowFormat(status, 2), IsEmpty());
+  EXPECT_THAT(LogsBelowFormat(status, 5), IsEmpty());
 }
 
 TEST_F(FinalizingTest, EveryProcessThatIsOlderOrAwayIsNamed) {
-  status.mutable_services(0)->clear_newest_format_version();
+  status.mutable_services(0)->set_newest_format_version(4);
   EXPECT_THAT(Codes(), IsEmpty()) << "the upgrade is still under way";
   status.mutable_services(1)->set_presence(v1::PRESENCE_SILENT);
   EXPECT_THAT(Refusal(), AllOf(HasSubstr("registry:1 runs an older program"), HasSubstr("offset:1 does not answer")));
+}
+
+TEST_F(FinalizingTest, AClusterInAnOldFormatIsToldItsTwoWays) {
+  SetFormat(3);
+  EXPECT_THAT(Refusal(), AllOf(HasSubstr("has format version 3"), HasSubstr("0.4.0"), HasSubstr("--migrate")));
 }
 
 TEST_F(FinalizingTest, AServerThatKnowsNoShardCannotDecide) {
@@ -66,15 +71,15 @@ TEST_F(FinalizingTest, AServerThatKnowsNoShardCannotDecide) {
 }
 
 TEST_F(FinalizingTest, AnOlderProcessInAFinalClusterIsAProblem) {
-  SetFormat(2);
-  status.mutable_services(0)->clear_newest_format_version();
+  SetFormat(5);
+  status.mutable_services(0)->set_newest_format_version(4);
   EXPECT_THAT(Codes(), ElementsAre("process_too_old"));
 }
 
 TEST_F(FinalizingTest, AReplicaThatHasNotAppliedTheVersionIsWaitedFor) {
-  SetFormat(2);
-  status.mutable_services(2)->set_format_version(1);
-  EXPECT_THAT(LogsBelowFormat(status, 2), ElementsAre(HasSubstr("broker:1")));
+  SetFormat(5);
+  status.mutable_services(2)->set_format_version(4);
+  EXPECT_THAT(LogsBelowFormat(status, 5), ElementsAre(HasSubstr("broker:1")));
 }
 
 }  // namespace

@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "fulmar/admin/v1/admin.pb.h"
 
-// What a list of replicas says about their leader. Servers and fulmarctl read it in the same way.
+// What a list of replicas says about their leader.
 namespace fulmar::admin {
 
 // How often a call about replicas has been passed on. A follower that is asked for a list without this header answers

@@ -10,6 +10,10 @@
 namespace fulmar::admin {
 namespace {
 
+constexpr std::string_view kStartMissing =
+    "start replica {missing}. If they run, ask one of them, because this server may be cut off. Only if they are gone "
+    "for good, with their disks: `fulmar recover --help`";
+
 constexpr ProblemKind kProblemKinds[] = {
     {"shard_electing", Severity::kDown, "{log} has no leader now: it neither takes nor delivers messages",
      "its replicas choose one within a few seconds; if not, their logs say why. A new cluster waits for all of them"},
@@ -20,11 +24,11 @@ constexpr ProblemKind kProblemKinds[] = {
     {"shard_without_majority", Severity::kDown,
      "{log} has no leader: it neither takes nor delivers messages. Of its {voters} replicas, {answering} {answer}, and "
      "{majority} must",
-     "start replica {missing}. Only if they are gone for good, with their disks: `fulmar recover --help`"},
+     kStartMissing},
     {"offset_without_majority", Severity::kDown,
      "the offset service has no leader: topics and groups cannot be made or changed, and no shard can change its "
      "leader. Of its {voters} replicas, {answering} {answer}, and {majority} must",
-     "start replica {missing}. Only if they are gone for good, with their disks: `fulmar recover --help`"},
+     kStartMissing},
     {"majority_lost", Severity::kDown,
      "{log_name} has lost its majority: {empty} of its {voters} replicas have started empty, and cannot vote",
      "start them with their old disks. If those are gone for good, stop all replicas and go on with one that has data: "
@@ -36,6 +40,8 @@ constexpr ProblemKind kProblemKinds[] = {
      "{log_name} has no leader, and gets none by itself: its replicas have different histories, and {stopped} of its "
      "{voters} have stopped. Each side may have acknowledged messages that the other lacks",
      "empty no folder, and choose a side: see \"When a replica has what the others lost\" in docs/lost-majority.md"},
+    {"awaits_migration", Severity::kDown, "{log_name} does not serve until it is migrated: {detail}",
+     "take one of these two ways with all servers: see docs/upgrading.md"},
     {"leader_full", Severity::kDown, "{log_name} refuses sends: the disk of {endpoint} is full",
      "make room with `fulmarctl topic update TOPIC --retention-bytes SIZE`, or enlarge it; sends go on by themselves. "
      "If other files have filled it, delete some of those"},
@@ -94,6 +100,18 @@ constexpr ProblemKind kProblemKinds[] = {
      "replica {replica} of {log_name} at {endpoint} has a bad network: its large messages to most other servers get "
      "no answer in time",
      "check that machine's MTU, firewall and load. The replica gives way to another leader by itself"},
+    {"cut_off", Severity::kDegraded, "{endpoint} runs, but is cut off from the servers that go on without it",
+     "check that machine's network and firewall in both directions. It joins the others again by itself, and needs "
+     "its data folder as it is"},
+    {"certificate_expired", Severity::kDegraded, "the certificate of {endpoint} has expired at {time}",
+     "replace its file; no restart is needed (docs/security.md). Until then, clients and servers that check "
+     "certificates cannot connect to it"},
+    {"certificate_expires", Severity::kNote, "the certificate of {endpoint} expires at {time}",
+     "replace its file; no restart is needed (docs/security.md)"},
+    {"replica_copied", Severity::kDegraded,
+     "{process} has a copy: a process at {detail} has the same id and log, and the others do not call it",
+     "stop the one that was started from a copy of a disk or machine. If that is the one at {endpoint}, the other "
+     "takes its place"},
     {"replica_silent", Severity::kDegraded, "{process} {detail}",
      "start it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
      "fulmarctl shard replace {log} {replica} NEW, or `fulmarctl node replace` for a whole machine"},
@@ -159,10 +177,6 @@ constexpr ProblemKind kProblemKinds[] = {
      "run a registry in another zone: see docs/zones.md"},
     {"zone_unknown", Severity::kNote, "{process} does not know its zone, although other processes do",
      "set its zone.name, or nobody is told when its zone has too many replicas"},
-    {"index_format_refused", Severity::kNote,
-     "the index of {log} does not get the format of broker.index.format: replica {replica} has not said that it takes "
-     "it",
-     "start or upgrade that replica, or raise its broker.index.format"},
     {"never_backed_up", Severity::kNote, "no replica of {log_name} knows of a backup, although other logs have one",
      "run `fulmar backup` on one of its replicas, and add it to your schedule: see docs/backup.md"},
     {"never_seen", Severity::kNote, "{process} is configured, and nobody has reached it yet",

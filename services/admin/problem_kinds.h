@@ -34,8 +34,8 @@ struct Problem {
 // `code` is that of a kind in problem_kinds.cc.
 Problem MakeProblem(std::string_view code, std::map<std::string, std::string> arguments);
 
-// Beginnings of the lines of ServiceStatus.problem. Earlier programs read them, so they never change.
-inline constexpr std::string_view kStorageFails = "object storage fails: ", kEmptyLog = "its log is empty: ";
+// These words begin lines of ServiceStatus.problem.
+inline constexpr std::string_view kStorageFails = "object storage fails: ";
 inline constexpr std::string_view kIssuerAway =
     "no keys from the issuer ";  // "NAME: why" follows; there may be several
 inline constexpr std::string_view kDoubtfulRights = "doubtful rights: ";

@@ -32,7 +32,7 @@ admin::v1::ShardReplicas ToProto(const std::string& shard, const std::string& ow
     else row.set_lag(static_cast<uint64_t>(last.value - replica.matched.value));
     row.set_ailment(std::string(log::NameOf(replica.ailment)));
     if (replica.vitals.replica != 0) row.set_write_micros(static_cast<uint64_t>(absl::ToInt64Microseconds(replica.vitals.write_time)));
-    if (replica.disk.replica == 0) continue;  // an earlier version does not say it
+    if (replica.disk.replica == 0) continue;  // It has not reported its disk yet.
     row.set_free_disk_bytes(replica.disk.free_bytes);
     row.set_disk_full(replica.disk.full);
   }

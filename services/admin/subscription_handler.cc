@@ -9,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "services/admin/admin_handler.h"
-#include "services/admin/finalizing.h"
 #include "services/broker/filter/filter.h"
 #include "services/common/base/status.h"
 #include "services/common/grpc/grpc_status.h"
@@ -287,13 +286,7 @@ void AdminHandler::SetSubscriptionFilters(common::UnaryCall* reply, const v1::Se
     }
     if (request->only_if_different() && !found.subscription.removed && HasDeclared(found.subscription, *filters))
       return answer(found.subscription);
-    // An older offset service would not refuse the change, but store it without the fields that it does not know.
-    status_(/*only_itself=*/false, [=, this](const absl::StatusOr<v1::GetClusterStatusResponse>& status) {
-      if (!status.ok()) return answer(status.status());
-      if (FormatVersionOfCluster(*status) < kFormatWithLastingFilters)
-        return answer(index::SettingFiltersNeedsFinalizing());
-      ReplaceFilters(definitions_, found.subscription, *filters, clock_.Now(), answer);
-    });
+    ReplaceFilters(definitions_, found.subscription, *filters, clock_.Now(), answer);
   });
 }
 

@@ -10,13 +10,17 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/time.h"
 #include "services/admin/cluster_problems.h"
 #include "services/admin/problem_causes.h"
-#include "services/admin/problem_kinds.h"
 #include "services/common/base/history.h"
+#include "services/log/api/ailment.h"
 
 namespace fulmar::admin {
 namespace {
+
+// A write of this length explains why a leader no longer hears its follower.
+constexpr absl::Duration kStallingWrite = absl::Seconds(1);
 
 // Without the gRPC library's account of its attempts to connect.
 std::string_view CauseOf(std::string_view text) {
@@ -31,10 +35,8 @@ using admin::v1::ShardReplicas;
 using admin::v1::ShardStatus;
 
 void AddEmptyLog(ServiceStatus& row) {
-  const std::vector<admin::v1::ProblemCause> own = CausesOf(row);
-  row.mutable_causes()->Assign(own.begin(), own.end());
   *row.add_causes() = MakeCause(Reason::kLogEmpty, "");
-  row.set_problem(absl::StrCat(kEmptyLog, row.problem()));
+  row.set_problem(absl::StrCat("its log is empty: ", row.problem()));
 }
 
 // An address to listen on, which everybody's may be.
@@ -53,6 +55,11 @@ bool IsByLeader(const ShardReplicas& replicas) {
 bool HasNoEntry(const ShardReplicas& own, uint64_t id) {
   return std::none_of(own.replicas().begin(), own.replicas().end(),
                       [&](const auto& one) { return one.id() == id && one.matched() > 0; });
+}
+
+// The leader does not hear this replica, and has entries for it.
+bool IsStalled(const admin::v1::Replica& replica) {
+  return !replica.active() && (replica.lag() > 0 || replica.lag_unknown());
 }
 
 // Somebody knows that the shard exists, but none of its brokers.
@@ -84,6 +91,8 @@ class MergedSurvey {
     AddMembersWithoutAddress();
     FillReplicaEndpoints();
     FillAilments();
+    for (const SurveyAnswer& answer : answers)
+      if (answer.said.ok()) TakeCopies(*answer.said);
     for (ServiceStatus& row : *out_.mutable_services()) NoteStall(row);
   }
 
@@ -114,13 +123,11 @@ class MergedSurvey {
   };
 
   void TakeAnswer(const ServiceStatus& asked, const GetClusterStatusResponse& said) {
-    if (said.process() != 0 && !processes_.insert(said.process()).second) return;
+    if (!processes_.insert(said.process()).second) return;
     for (const ShardReplicas& replicas : said.replicas()) TakeReplicas(replicas);
     for (const ShardStatus& shard : said.shards())
       TakeShard(shard, said.replicas().empty() || IsByLeader(said.replicas(0)));
     for (const ServiceStatus& service : said.services()) {
-      // An earlier version also speaks of others.
-      if (said.process() == 0 && service.role() != asked.role()) continue;
       ServiceStatus& row = *out_.add_services();
       row = service;
       row.set_presence(admin::v1::PRESENCE_ANSWERS);
@@ -129,13 +136,6 @@ class MergedSurvey {
       if (!row.serving() && said.replicas_size() == 1 && HasNoEntry(said.replicas(0), row.replica())) AddEmptyLog(row);
       if (row.serving()) AddUnreached(said, row);
     }
-    if (said.process() != 0 || asked.role() != "broker") return;
-    // A broker of an earlier version says only how its shard is.
-    ServiceStatus& row = *out_.add_services();
-    row = asked;
-    row.set_presence(admin::v1::PRESENCE_ANSWERS);
-    row.set_serving(true);
-    if (said.shards_size() > 0) row.set_version(said.shards(0).version());
   }
 
   // A process that is silent for everybody has a row of its own, so it is left out here.
@@ -158,7 +158,7 @@ class MergedSurvey {
   // The leader knows most of the others; of two, the one with the higher term.
   void TakeReplicas(const ShardReplicas& replicas) {
     for (const admin::v1::Replica& replica : replicas.replicas()) {
-      if (!replica.endpoint().empty()) own_ailments_[{replicas.shard(), replica.id()}] = replica.ailment();
+      if (!replica.endpoint().empty()) own_views_[{replicas.shard(), replica.id()}] = replica;
     }
     const auto [known, is_new] = replicas_.try_emplace(replicas.shard(), replicas);
     if (is_new) return;
@@ -192,12 +192,14 @@ class MergedSurvey {
         row.set_log(asked.log());
         row.set_replica(asked.replica());
       }
+      if (asked.has_certificate_expiry()) *row.mutable_certificate_expiry() = asked.certificate_expiry();
       if (asked.presence() != admin::v1::PRESENCE_NEVER_SEEN && row.presence() == admin::v1::PRESENCE_NEVER_SEEN)
         row.set_presence(admin::v1::PRESENCE_SILENT);
       return;
     }
     ServiceStatus& row = *out_.add_services();
     row = asked;
+    row.clear_copies();
     row.set_serving(false);
     if (row.presence() != admin::v1::PRESENCE_NEVER_SEEN) row.set_presence(admin::v1::PRESENCE_SILENT);
     row.set_problem(absl::StrCat("does not answer: ", CauseOf(why.message())));
@@ -266,11 +268,28 @@ class MergedSurvey {
     }
   }
 
-  // A replica with a bad network may be unable to tell its leader.
+  // A replica with a bad network or a frozen disk may be unable to tell its leader. Only the leader can compare disks,
+  // so a follower knows how long its write takes, but does not call that an ailment.
   void FillAilments() {
     for (auto& [name, replicas] : replicas_) {
-      for (admin::v1::Replica& replica : *replicas.mutable_replicas())
-        if (replica.ailment().empty()) replica.set_ailment(own_ailments_[{name, replica.id()}]);
+      for (admin::v1::Replica& replica : *replicas.mutable_replicas()) {
+        const admin::v1::Replica& own = own_views_[{name, replica.id()}];
+        if (own.has_write_micros()) replica.set_write_micros(std::max(own.write_micros(), replica.write_micros()));
+        if (replica.ailment().empty()) replica.set_ailment(own.ailment());
+        if (replica.ailment().empty() && IsStalled(replica) && absl::Microseconds(own.write_micros()) >= kStallingWrite)
+          replica.set_ailment(std::string(log::NameOf(log::Ailment::kSlowDisk)));
+      }
+    }
+  }
+
+  // Only the other replicas notice a copy, because it calls them.
+  void TakeCopies(const GetClusterStatusResponse& said) {
+    for (const ServiceStatus& other : said.known()) {
+      for (ServiceStatus& row : *out_.mutable_services()) {
+        if (row.log() != other.log() || row.replica() != other.replica()) continue;
+        for (const std::string& copy : other.copies())
+          if (row.endpoint() == other.endpoint() && std::ranges::count(row.copies(), copy) == 0) row.add_copies(copy);
+      }
     }
   }
 
@@ -279,7 +298,7 @@ class MergedSurvey {
     const auto replicas = replicas_.find(row.log());
     if (!row.serving() || replicas == replicas_.end()) return;
     for (const admin::v1::Replica& replica : replicas->second.replicas()) {
-      if (replica.id() != row.replica() || replica.active() || (replica.lag() == 0 && !replica.lag_unknown())) continue;
+      if (replica.id() != row.replica() || !IsStalled(replica)) continue;
       row.set_serving(false);
       const std::string cause = replica.ailment().empty()
                                     ? ". Check its disk, the network and the leader's log; if they are well, move its "
@@ -296,7 +315,7 @@ class MergedSurvey {
   std::map<std::string, std::set<uint64_t>> named_;  // by log: the replicas that anybody knows
   std::map<std::string, KnownShard> shards_;
   std::map<std::string, ShardReplicas> replicas_;
-  std::map<std::pair<std::string, uint64_t>, std::string> own_ailments_;  // by log and id, as each replica says itself
+  std::map<std::pair<std::string, uint64_t>, admin::v1::Replica> own_views_;  // by log and id, as each says itself
 };
 
 }  // namespace

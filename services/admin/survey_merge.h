@@ -10,7 +10,7 @@ namespace fulmar::admin {
 
 // What one process answered, or why it did not.
 struct SurveyAnswer {
-  admin::v1::ServiceStatus asked;  // as others named it: role, endpoint, and of a replica what it keeps
+  admin::v1::ServiceStatus asked;  // as others named it: role, endpoint, what it keeps, and its certificate
   absl::StatusOr<admin::v1::GetClusterStatusResponse> said;
 };
 

@@ -82,6 +82,20 @@ TEST(SurveyMergeTest, AFollowerThatItsLeaderDoesNotHearSaysItselfWhatAilsIt) {
   EXPECT_THAT(status.services(0).problem(), HasSubstr("no entries from its leader (bad network"));
 }
 
+TEST(SurveyMergeTest, AFollowerWhoseWriteHangsHasASlowDiskAlthoughItsLeaderHasNotHeardThat) {
+  SurveyAnswer frozen = Broker(1, 2, 7, {1, 2}), leader = Broker(2, 2, 7, {1, 2});
+  frozen.said->mutable_replicas(0)->mutable_replicas(0)->set_write_micros(30'000'000);
+  admin::v1::Replica& seen = *leader.said->mutable_replicas(0)->mutable_replicas(0);
+  seen.set_write_micros(900);
+  seen.set_lag(5);
+
+  EXPECT_EQ(MergeSurvey({frozen, leader}).services(0).problem(),
+            "it takes no entries from its leader (slow disk: a write takes up to 30s)");
+
+  seen.set_active(true);
+  EXPECT_EQ(MergeSurvey({frozen, leader}).replicas(0).replicas(0).ailment(), "") << "its leader can judge it";
+}
+
 TEST(SurveyMergeTest, AShardWithoutLeaderIsThereAndSaysSo) {
   const auto status = MergeSurvey({Broker(3, 0, 7, {1, 2, 3}), Silent(Row("broker", "b1:1", "shard-0", 1)),
                                    Silent(Row("broker", "b2:1", "shard-0", 2))});
@@ -126,16 +140,27 @@ TEST(SurveyMergeTest, ARegistryIsMissedIfAnybodyHasEverReachedIt) {
   EXPECT_THAT(Rows(MergeSurvey({Silent(never), Silent(Row("registry", "r2:1"))})), ElementsAre("registry r2:1 silent"));
 }
 
-TEST(SurveyMergeTest, ABrokerOfAnEarlierVersionCounts) {
-  GetClusterStatusResponse said;
-  admin::v1::ShardStatus& shard = *said.add_shards();
-  shard.set_name("shard-0");
-  shard.set_version("0.1.0");
+TEST(SurveyMergeTest, ASilentProcessKeepsTheExpiryThatItsCertificateHasShown) {
+  ServiceStatus shown = Row("registry", "r2:1");
+  shown.mutable_certificate_expiry()->set_seconds(100);
 
-  const auto status = MergeSurvey({{Row("broker", "b1:1", "shard-0", 1), said}});
+  const auto status = MergeSurvey({Silent(Row("registry", "r2:1")), Silent(shown)});
 
-  ASSERT_THAT(Rows(status), ElementsAre("broker b1:1 answers"));
-  EXPECT_EQ(status.services(0).version(), "0.1.0");
+  ASSERT_THAT(Rows(status), ElementsAre("registry r2:1 silent"));
+  EXPECT_EQ(status.services(0).certificate_expiry().seconds(), 100);
+}
+
+TEST(SurveyMergeTest, ACopyThatTwoReplicasHaveNoticedIsNamedOnceAtItsOriginal) {
+  std::vector<SurveyAnswer> answers;
+  for (const uint64_t id : {1, 2, 3}) answers.push_back(Broker(id, 1, 7, {1, 2, 3}));
+  ServiceStatus third = Row("broker", "b3:1", "shard-0", 3);
+  third.add_copies("copy:1");
+  *answers[0].said->add_known() = *answers[1].said->add_known() = third;
+
+  const auto status = MergeSurvey(answers);
+
+  EXPECT_THAT(status.services(1).copies(), IsEmpty());
+  EXPECT_THAT(status.services(2).copies(), ElementsAre("copy:1"));
 }
 
 TEST(SurveyMergeTest, NobodyAnswersNothing) { EXPECT_THAT(Rows(MergeSurvey({})), IsEmpty()); }

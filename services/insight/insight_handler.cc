@@ -282,7 +282,7 @@ void InsightHandler::GetHistory(Call* call, const v1::GetHistoryRequest* request
 
 void InsightHandler::PreviewReset(Call* call, const v1::ResetGroupOffsetRequest* request,
                                   v1::PreviewResetResponse* response) {
-  if (Refused(call, admin::ResetFrom(*request).status())) return;  // shards of an earlier version check less
+  if (Refused(call, admin::ResetFrom(*request).status())) return;
   // Store times are whole milliseconds, and messages of this one belong to the preview.
   *response->mutable_end() = v2edge::ToProto(absl::FromUnixMillis(absl::ToUnixMillis(env_.clock.Now()) + 1));
   v1::ShardQuestion question;

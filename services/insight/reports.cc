@@ -12,8 +12,7 @@ void ReportCollector::Take(const std::string& shard, absl::StatusOr<v1::ShardRep
     return error_.Update(status);
   v1::MissingShard& missing = *reports_.missing.Add();
   missing.set_shard(shard);
-  missing.set_why(absl::IsUnimplemented(status) ? "its leader runs an older version of Fulmar"
-                                                : std::string(status.message()));
+  missing.set_why(std::string(status.message()));
 }
 
 absl::StatusOr<Reports> ReportCollector::Finish() && {

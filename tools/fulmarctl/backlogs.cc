@@ -122,8 +122,6 @@ void Backlogs::WarnOfReplacement() const { Warn(" before the name was taken back
 
 void Backlogs::WarnOfFilters() const { Warn(", and skips those that no filter takes"); }
 
-void Backlogs::WarnOfOvertaking() const { Warn(", which new messages can overtake"); }
-
 void Backlogs::WarnOfChange(const admin::v1::Topic& now) const {
   if (KeepsLess(now, topic_)) Warn(", and loses those that the new limits remove");
   if (HasMessageGroups(topic_) && !HasMessageGroups(now)) Warn(", whose message groups are no longer kept in order");

@@ -25,7 +25,6 @@ class Backlogs {
   void WarnOfDeletion() const;
   void WarnOfReplacement() const;
   void WarnOfFilters() const;
-  void WarnOfOvertaking() const;
   // These warn only if what has changed since the count can cost messages or their order.
   void WarnOfChange(const admin::v1::Topic& now) const;
   void WarnOfChange(const admin::v1::Group& now) const;

@@ -39,7 +39,6 @@ using BalanceSums = std::map<std::pair<std::string, std::string>, std::array<int
 BalanceSums SumBalances(const admin::v1::DescribeGroupResponse& group) {
   BalanceSums sums;
   for (const admin::v1::GroupQueueState& queue : group.queues()) {
-    if (!queue.has_balance()) return {};
     auto& sum = sums[{queue.topic(), queue.client_id()}];
     for (size_t part = 0; part < sum.size(); ++part) sum[part] += (queue.balance().*kBalanceParts[part].messages)();
   }

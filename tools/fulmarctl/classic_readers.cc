@@ -7,8 +7,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/admin/whole_description.h"
-#include "services/common/base/format_version.h"
-#include "tools/fulmarctl/backlogs.h"
 #include "tools/fulmarctl/insight_commands.h"
 
 namespace fulmar::ctl {
@@ -43,17 +41,6 @@ void WarnOfOldRoutes(const admin::v1::Topic& topic) {
             << (topic.has_broadcasters() ? ", after its new queues have opened\n" : "\n");
 }
 
-void WarnIfReadersAreUnknown(Session& session, const std::string& topic) {
-  const auto status =
-      CallAdmin(session, &admin::v1::AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
-  const auto remembers = [](const auto& shard) { return shard.format_version() >= kFormatWithKindsOfReaders; };
-  if (!status.ok() || std::ranges::any_of(status->shards(), remembers)) return;
-  std::cerr << "warning: until the upgrade is finalised, topic " << topic << " does not remember its classic readers. "
-            << "BROADCASTING consumers can miss the first messages of new queues, and ordered listeners that are "
-            << "stopped can lose their order\n";
-  Backlogs::OfTopic(session, topic).WarnOfOvertaking();
-}
-
 void WarnOfFetchedMessages(const std::string& topic, const TopicDescription& described, const std::string& shard) {
   std::optional<int64_t> messages;
   const admin::v1::DescribeTopicResponse state = described.value_or(admin::v1::DescribeTopicResponse());
@@ -66,36 +53,9 @@ void WarnOfFetchedMessages(const std::string& topic, const TopicDescription& des
             << ". They drop what they have not processed a minute later, so use --cancel if they are behind\n";
 }
 
-}  // namespace
-
-TopicDescription DescriptionOf(Session& session, const std::string& topic) {
-  admin::v1::DescribeTopicRequest request;
-  request.set_name(topic);
-  return CallAdmin(session, &admin::v1::AdminService::Stub::DescribeTopic, request);
-}
-
-void WarnOfNewOrder(Session& session, const TopicDescription& before, const admin::v1::Topic& now) {
-  if (!before.ok()) return void(std::cerr << "warning: " << UnknownBacklog(now.name(), before.status()) << "\n");
-  const admin::v1::Topic& old = before->topic();
-  if (old.queues() != now.queues() ||
-      (!HasMessageGroups(now) && TimeOf(old.keys_moved()) != TimeOf(now.keys_moved()))) {
-    if (const absl::Status whole = admin::CheckWhole(before); !whole.ok() && now.has_ordered_listeners()) {
-      std::cerr << "warning: " << UnknownBacklog(now.name(), whole) << "\n";
-    } else if (before->backlog_in_order() > 0) {
-      std::cerr << "warning: " << BacklogAtRisk(*before) << "\n";
-    }
-    WarnOfOldRoutes(now);
-  }
-  if (old.queues() == now.queues() && std::ranges::is_permutation(old.shards(), now.shards())) return;
-  if (!HasMessageGroups(now) || old.queues() != now.queues()) WarnIfReadersAreUnknown(session, now.name());
-  if (now.has_broadcasters())
-    std::cerr << "warning: if BROADCASTING consumers read topic " << now.name()
-              << " in order, new messages can overtake their backlog, which only they know\n";
-}
-
-std::string RiskOfOwnOffsets(Session& session, const admin::v1::ResetGroupOffsetRequest& reset) {
-  const TopicDescription described = DescriptionOf(session, reset.topic());
-  if (!described.ok() || !described->topic().has_broadcasters()) return "";
+std::string RiskOfOwnOffsets(Session& session, const admin::v1::Topic& topic,
+                             const admin::v1::ResetGroupOffsetRequest& reset) {
+  if (!topic.has_broadcasters()) return "";
   admin::v1::DescribeGroupRequest request;
   request.set_name(reset.group());
   const auto group = CallAdmin(session, &admin::v1::AdminService::Stub::DescribeGroup, request);
@@ -108,12 +68,11 @@ std::string RiskOfOwnOffsets(Session& session, const admin::v1::ResetGroupOffset
                       reset.topic(), " --force` removes\n");
 }
 
-std::string RiskOfReplay(Session& session, admin::v1::ResetGroupOffsetRequest reset) {
-  const TopicDescription described = DescriptionOf(session, reset.topic());
-  if (!described.ok() || !described->topic().has_keys_moved()) return "";
-  if (!MayBeReadInOrder(session, described->topic(), reset.group())) return "";
+std::string RiskOfReplay(Session& session, const admin::v1::Topic& topic, admin::v1::ResetGroupOffsetRequest reset) {
+  if (reset.latest() || !topic.has_keys_moved()) return "";
+  if (!MayBeReadInOrder(session, topic, reset.group())) return "";
   const auto whole = CallInsight(session, &InsightStub::PreviewReset, reset);
-  *reset.mutable_time() = described->topic().keys_moved();
+  *reset.mutable_time() = topic.keys_moved();
   const auto newer = CallInsight(session, &InsightStub::PreviewReset, reset);
   if (!whole.ok() || !newer.ok() || whole->again() <= newer->again()) return "";
   const std::string moved = TimeText(TimeOf(reset.time()));
@@ -122,6 +81,38 @@ std::string RiskOfReplay(Session& session, admin::v1::ResetGroupOffsetRequest re
                       " from before that. To end each key on its newest message, reset the group to each ",
                       "such change in turn, and let it catch up before each reset. The last one is --time ", moved,
                       "\n");
+}
+
+}  // namespace
+
+TopicDescription DescriptionOf(Session& session, const std::string& topic) {
+  admin::v1::DescribeTopicRequest request;
+  request.set_name(topic);
+  return CallAdmin(session, &admin::v1::AdminService::Stub::DescribeTopic, request);
+}
+
+void WarnOfNewOrder(const TopicDescription& before, const admin::v1::Topic& now) {
+  if (!before.ok()) return void(std::cerr << "warning: " << UnknownBacklog(now.name(), before.status()) << "\n");
+  const admin::v1::Topic& old = before->topic();
+  if (old.queues() != now.queues() ||
+      (!HasMessageGroups(now) && TimeOf(old.keys_moved()) != TimeOf(now.keys_moved()))) {
+    if (const absl::Status whole = admin::CheckWhole(before); !whole.ok() && now.has_ordered_listeners()) {
+      std::cerr << "warning: " << UnknownBacklog(now.name(), whole) << "\n";
+    } else if (before->backlog_in_order() > 0) {
+      std::cerr << "warning: " << BacklogAtRisk(*before) << "\n";
+    }
+    WarnOfOldRoutes(now);
+  }
+  if (old.queues() == now.queues() && std::ranges::is_permutation(old.shards(), now.shards())) return;
+  if (now.has_broadcasters())
+    std::cerr << "warning: if BROADCASTING consumers read topic " << now.name()
+              << " in order, new messages can overtake their backlog, which only they know\n";
+}
+
+std::string RisksOfReset(Session& session, const admin::v1::ResetGroupOffsetRequest& reset) {
+  const TopicDescription described = DescriptionOf(session, reset.topic());
+  if (!described.ok()) return "";
+  return RiskOfOwnOffsets(session, described->topic(), reset) + RiskOfReplay(session, described->topic(), reset);
 }
 
 absl::Status CheckReadersOfDrain(Session& session, const std::string& shard,

@@ -20,13 +20,11 @@ inline bool HasMessageGroups(const admin::v1::Topic& topic) {
 TopicDescription DescriptionOf(Session& session, const std::string& topic);
 
 // Says on standard error which order the change from `before` to `now` may have broken.
-void WarnOfNewOrder(Session& session, const TopicDescription& before, const admin::v1::Topic& now);
+void WarnOfNewOrder(const TopicDescription& before, const admin::v1::Topic& now);
 
-// A warning if the group may consist of BROADCASTING consumers, which the reset does not move. Otherwise empty.
-std::string RiskOfOwnOffsets(Session& session, const admin::v1::ResetGroupOffsetRequest& reset);
-
-// A warning if the reset would replay, for a group that may read in order, across such a change. Otherwise empty.
-std::string RiskOfReplay(Session& session, admin::v1::ResetGroupOffsetRequest reset);
+// Returns a warning if the group may consist of BROADCASTING consumers, which the reset does not move, and one if the
+// reset would replay across such a change for a group that may read in order.
+std::string RisksOfReset(Session& session, const admin::v1::ResetGroupOffsetRequest& reset);
 
 // Warns of what the drain of `shard` can cost the readers of these topics. Unless it is forced, it refuses to break
 // an order.

@@ -5,7 +5,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/admin/finalizing.h"
-#include "services/common/base/format_version.h"
 #include "tools/fulmarctl/cluster_report.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
@@ -92,7 +91,7 @@ void PrintProcesses(const admin::v1::GetClusterStatusResponse& status) {
   for (const admin::v1::ServiceStatus& service : status.services()) {
     rows.push_back({service.role(), text(service.endpoint()), service.role() == "broker" ? text(service.log()) : "-",
                     service.replica() == 0 ? "-" : absl::StrCat(service.replica()), admin::StateOf(status, service), text(service.version()),
-                    service.version().empty() || service.presence() == admin::v1::PRESENCE_SILENT ? "-" : absl::StrCat(FormatVersionOf(service.newest_format_version()))});
+                    service.newest_format_version() == 0 ? "-" : absl::StrCat(service.newest_format_version())});
     if (has_zones) rows.back().push_back(text(service.zone()));
   }
   if (!rows.empty()) std::cout << Table(titles, rows);
@@ -100,17 +99,17 @@ void PrintProcesses(const admin::v1::GetClusterStatusResponse& status) {
 }
 
 absl::Status ClusterStatus(Session& session, Invocation& invocation) {
-  const auto status = CallAdmin(session, &AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
-  if (!status.ok()) return status.status();
-  const std::vector<Problem> troubles = AllProblems(session, *status);
+  const absl::StatusOr<ClusterReport> report = ReportOfCluster(session);
+  if (!report.ok()) return report.status();
+  const auto& [status, troubles] = *report;
   const Severity worst = troubles.empty() ? Severity::kNote : troubles.front().severity;
   invocation.exit_code = worst == Severity::kDown ? kDown : worst == Severity::kDegraded ? kDegraded : kOk;
   if (invocation.json) {
-    PrintJson(*status, troubles, worst == Severity::kNote);
+    PrintJson(status, troubles, worst == Severity::kNote);
     return absl::OkStatus();
   }
-  PrintShards(*status);
-  PrintProcesses(*status);
+  PrintShards(status);
+  PrintProcesses(status);
   std::cout << "\n";
   for (const Problem& trouble : troubles) {
     std::cout << (trouble.severity == Severity::kNote ? "note     " : trouble.severity == Severity::kDegraded ? "PROBLEM  " : "DOWN     ") << trouble.text << "\n";

@@ -74,9 +74,8 @@ google::protobuf::Timestamp TimeProto(absl::Time time);
 // "2026-01-31T12:00:00Z", or an age such as "2h". Errors: InvalidArgument.
 absl::StatusOr<google::protobuf::Timestamp> MomentProto(const std::string& text);
 
-// --replace of `topic update` and `group update`. `replaced` is of the server's answer.
+// --replace of `topic update` and `group update`.
 void AddReplaceFlag(CLI::App& update, bool& replace, const std::string& exceptions);
-absl::Status CheckReplaced(bool replace, bool replaced);
 
 // --quota-messages and --quota-bytes of topics and groups; not given: unchanged.
 struct QuotaArguments {

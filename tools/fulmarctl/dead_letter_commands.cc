@@ -263,8 +263,6 @@ class SendAgain {
     const auto redrive = arguments_.dry_run ? &AdminService::Stub::PreviewRedriveDeadLetters : &AdminService::Stub::RedriveDeadLetters;
     const auto context = session_.NewContext(session_.options().timeout_given ? absl::ZeroDuration() : kColdReads);
     const grpc::Status status = (session_.admin().*(is_redrive_ ? redrive : retry))(context.get(), request_, &batch);
-    if (is_redrive_ && status.error_code() == grpc::StatusCode::UNIMPLEMENTED)
-      return absl::FailedPreconditionError("a server is too old for this `dlq redrive`; finish the upgrade, or use the fulmarctl of that version");
     if (!status.ok()) return session_.ToStatus(status, *context);
     const int before = sent_;
     for (const admin::v1::RetriedDeadLetter& result : batch.results()) {

@@ -61,14 +61,9 @@ absl::Status DeleteNamed(Session& session, const DeleteArguments& arguments, boo
   return DeleteBy<admin::v1::DeleteTopicRequest>(&AdminService::Stub::DeleteTopic, session, arguments, json);
 }
 
-absl::Status InWordsOfDeleted(const absl::Status& status) {
-  if (!absl::IsUnimplemented(status)) return status;
-  return absl::FailedPreconditionError("the server runs an older program, which keeps nothing that was deleted");
-}
-
 absl::StatusOr<std::vector<admin::v1::Deleted>> AllDeleted(Session& session, const DeleteArguments& arguments) {
   const auto answer = CallAdmin(session, &AdminService::Stub::ListDeleted, admin::v1::ListDeletedRequest());
-  FULMAR_RETURN_IF_ERROR(InWordsOfDeleted(answer.status()));
+  FULMAR_RETURN_IF_ERROR(answer.status());
   std::vector<admin::v1::Deleted> all(answer->deleted().begin(), answer->deleted().end());
   std::erase_if(all, [&](const admin::v1::Deleted& one) { return one.is_group() != arguments.is_group(); });
   return all;
@@ -123,7 +118,7 @@ absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool j
   request.set_take_name(arguments.replace);
   const std::string& name = arguments.as.empty() ? arguments.name : arguments.as;
   const auto replaced = arguments.replace ? std::optional(BacklogsOf(session, arguments, name)) : std::nullopt;
-  const absl::Status status = InWordsOfDeleted(CallAdmin(session, &AdminService::Stub::Undelete, request).status());
+  const absl::Status status = CallAdmin(session, &AdminService::Stub::Undelete, request).status();
   const bool has_not_begun =
       absl::IsNotFound(status) || absl::IsInvalidArgument(status) || absl::IsPermissionDenied(status);
   if (arguments.replace && !has_not_begun) {
@@ -154,8 +149,8 @@ absl::Status Undelete(Session& session, const DeleteArguments& arguments, bool j
 }
 
 absl::Status Purge(Session& session, const DeleteArguments& arguments, bool json) {
-  FULMAR_RETURN_IF_ERROR(InWordsOfDeleted(
-      CallAdmin(session, &AdminService::Stub::Purge, OfDeleted<admin::v1::PurgeRequest>(arguments)).status()));
+  FULMAR_RETURN_IF_ERROR(
+      CallAdmin(session, &AdminService::Stub::Purge, OfDeleted<admin::v1::PurgeRequest>(arguments)).status());
   TellFate(arguments, arguments.name, "purged", json);
   return absl::OkStatus();
 }

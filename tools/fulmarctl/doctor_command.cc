@@ -41,12 +41,15 @@ using doctor::Finding;
 using doctor::Verdict;
 
 constexpr char kRenew[] = "replace its file; no restart is needed (docs/security.md)";
+constexpr char kCrowded[] = "the server runs, but admits no more clients: look for clients that open connections and never close them, raise its limit, or add registries";
 
 class Findings {
  public:
   explicit Findings(bool json) : json_(json) {}
   // People read while the next step waits for its answer.
   void Add(Finding finding) {
+    // The status and a server's greeting may both tell of its certificate.
+    if (std::ranges::count(all_, finding.what, &Finding::what) > 0) return;
     if (!json_) {
       std::cout << Word(finding.verdict) << "  " << finding.what << "\n";
       if (!finding.advice.empty()) std::cout << "         " << finding.advice << "\n";
@@ -105,15 +108,6 @@ Greeting GreetOtherwise(const Session& session, const std::string& address) {
   return Greet(other, address);
 }
 
-// As early as the alert FulmarCertificateExpires.
-void LookAtCertificate(absl::Time ends, const std::string& address, Findings& findings) {
-  constexpr absl::Duration kSoon = absl::Hours(7 * 24);
-  const absl::Duration left = ends - absl::Now();
-  if (left > kSoon) return;
-  const bool is_over = left <= absl::ZeroDuration();
-  findings.Add({Verdict::kDoubtful, absl::StrCat("the certificate of ", address, is_over ? " has expired at " : " expires at ", TimeText(ends)), kRenew});
-}
-
 // Whether calls get there at all; adds what it found.
 bool Reached(Session& session, const std::string& address, const std::string& who, Findings& findings) {
   const auto [status, serves, certificate_ends, certificate_lacks_host] = Greet(session, address);
@@ -122,7 +116,7 @@ bool Reached(Session& session, const std::string& address, const std::string& wh
     findings.Add({serves ? Verdict::kGood : Verdict::kBad,
                   absl::StrCat(who, " ", address, " answers (", tls ? "TLS" : "plaintext", ")", serves ? "" : ", but says that it does not serve"),
                   serves ? "" : "its log and `fulmarctl cluster status` say why"});
-    LookAtCertificate(certificate_ends, address, findings);
+    if (const auto problem = admin::ProblemOfCertificate(address, certificate_ends, absl::Now())) findings.Add({Verdict::kDoubtful, problem->text, problem->remedy});
     return true;
   }
   std::string advice = "check that the server is running there, and that no firewall is in the way";
@@ -166,11 +160,11 @@ void LookAtBroker(Session& session, const v2::MessageQueue& queue, Findings& fin
   }
   findings.Add({served.ok() ? Verdict::kGood : Verdict::kBad,
                 served.ok() ? absl::StrCat(who, " ", address, " serves the topic") : absl::StrCat(who, " ", address, " refuses: ", served.message()),
-                absl::IsUnavailable(served) ? "`fulmarctl shard list` says who leads, and who is missing" : ""});
+                absl::IsUnavailable(served) ? "`fulmarctl shard list` says who leads, and who is missing" : absl::IsResourceExhausted(served) ? kCrowded : ""});
 }
 
 // Classic clients cannot say which address they have used, so their routes may name others. Only warnings: there may be no such clients.
-void LookAsClassicClient(const SessionOptions& options, const std::string& topic, Findings& findings) {
+void LookAsClassicClient(const SessionOptions& options, const admin::v1::GetClusterStatusResponse& status, const std::string& topic, Findings& findings) {
   if (options.skip_verify || !options.certificate_file.empty()) return;  // the caller always verifies, and has no certificate
   const common::SystemClock clock;
   const std::string access_key = options.token ? options.token() : options.access_key;
@@ -181,6 +175,10 @@ void LookAsClassicClient(const SessionOptions& options, const std::string& topic
   if (!route.ok()) return findings.Add({Verdict::kDoubtful, absl::StrCat("classic clients get no route: ", route.status().message())});
   for (const auto& [shard, address] : mirror::MastersOf(mirror::ListIn(*route, "brokerDatas"))) {
     const bool own_machine = common::IsLoopback(address) && !common::IsLoopback(options.endpoint);
+    if (own_machine && std::ranges::count(status.services(), address, &admin::v1::ServiceStatus::classic_address) > 0) {
+      findings.Add({Verdict::kGood, absl::StrCat("classic clients are sent to ", address, " for ", shard, ", where registry.classic_address expects a proxy on each client's own machine")});
+      continue;
+    }
     const bool answers = !own_machine && !absl::IsUnavailable(caller.Call(address, ask).status());
     findings.Add({answers ? Verdict::kGood : Verdict::kDoubtful,
                   absl::StrCat("classic clients are sent to ", address, " for ", shard, ", which ", answers ? "answers" : own_machine ? "is each client's own machine" : "does not answer"),
@@ -201,7 +199,7 @@ void LookAtMembers(Session& session, const std::string& group, Findings& finding
   admin::v1::ExplainRequest request;
   request.set_name(group);
   const auto explained = CallInsight(session, &InsightStub::ExplainGroup, request);
-  if (!explained.ok()) return;  // an older server does not compare them
+  if (!explained.ok()) return;
   for (const std::string& difference : explained->figures().differences()) {
     findings.Add({Verdict::kDoubtful, absl::StrCat("the members of group '", group, "' differ in their ", difference),
                   "unless an update is being rolled out, give all members the same subscriptions, or each kind a group of its own"});
@@ -250,16 +248,16 @@ void LookAtDedupWindows(Session& session, const std::string& only, Findings& fin
   }
 }
 
-// Who may not see the status learns nothing of it.
-void LookAtCluster(Session& session, Findings& findings) {
-  const auto status = CallAdmin(session, &admin::v1::AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
-  if (!status.ok()) return;
-  for (const admin::Problem& problem : AllProblems(session, *status)) {
-    const bool is_of_setup = problem.code == "upgrade_not_finalized" || problem.code == "rights_doubtful" || problem.code == "open_to_everybody" || problem.code == "never_backed_up" || problem.code.starts_with("zone_");
+// Returns the status. Who may not see it gets an empty one, and learns nothing of it.
+admin::v1::GetClusterStatusResponse LookAtCluster(Session& session, Findings& findings) {
+  const ClusterReport report = ReportOfCluster(session).value_or(ClusterReport());
+  for (const admin::Problem& problem : report.problems) {
+    const bool is_of_setup = problem.code == "upgrade_not_finalized" || problem.code == "rights_doubtful" || problem.code == "open_to_everybody" || problem.code == "never_backed_up" || problem.code == "certificate_expires" || problem.code.starts_with("zone_");
     if (problem.severity == admin::Severity::kNote && !is_of_setup) continue;
     const bool down = problem.severity == admin::Severity::kDown && problem.code != "no_broker";  // a new cluster has none yet
     findings.Add({down ? Verdict::kBad : Verdict::kDoubtful, problem.text, problem.remedy});
   }
+  return report.status;
 }
 
 // The refusals and transactions of other clients. They need not keep this one from working.
@@ -318,7 +316,7 @@ absl::Status Examine(const SessionOptions& options, std::string topic, bool json
   Session session(AsDoctor(options));
   Findings findings(json);
   if (!Reached(session, session.options().endpoint, "the endpoint", findings)) return findings.End();
-  LookAtCluster(session, findings);
+  const admin::v1::GetClusterStatusResponse status = LookAtCluster(session, findings);
   LookAtMessages(session, findings);
   const bool chosen = !topic.empty();
   LookAtDedupWindows(session, chosen ? session.WholeName(topic) : "", findings);
@@ -342,12 +340,14 @@ absl::Status Examine(const SessionOptions& options, std::string topic, bool json
   }
   if (!brokers.ok()) {
     findings.Add({Verdict::kBad, absl::StrCat("topic '", topic, "' has no route: ", brokers.status().message()),
-                  absl::IsNotFound(brokers.status()) ? absl::StrCat("create it: fulmarctl topic create ", topic) : "`fulmarctl cluster status` says which broker is missing"});
+                  absl::IsNotFound(brokers.status()) ? absl::StrCat("create it: fulmarctl topic create ", topic)
+                  : absl::IsResourceExhausted(brokers.status()) ? kCrowded
+                                                                : "`fulmarctl cluster status` says which broker is missing"});
     return findings.End();
   }
   findings.Add({Verdict::kGood, absl::StrCat("the route of topic '", topic, "' names ", brokers->size(), brokers->size() == 1 ? " broker" : " brokers")});
   for (const v2::MessageQueue& queue : *brokers) LookAtBroker(session, queue, findings);
-  LookAsClassicClient(session.options(), chosen ? session.WholeName(topic) : topic, findings);
+  LookAsClassicClient(session.options(), status, chosen ? session.WholeName(topic) : topic, findings);
   if (!chosen) LookForReaders(session, findings);
   return findings.End();
 }

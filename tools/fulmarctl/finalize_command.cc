@@ -32,9 +32,16 @@ absl::Status WaitForFormat(Session& session, uint32_t version) {
 absl::Status Finalize(Session& session, bool json) {
   const auto answer =
       CallAdmin(session, &admin::v1::AdminService::Stub::FinalizeCluster, admin::v1::FinalizeClusterRequest());
-  if (answer.ok() ? answer->format_version() < kNewestFormatVersion : absl::IsUnimplemented(answer.status()))
-    return absl::FailedPreconditionError(absl::StrCat(session.options().endpoint, " runs an older program"));
   FULMAR_RETURN_IF_ERROR(answer.status());
+  // A server of version 0.4.0 raises an older cluster to format version 4, which is the first half of its upgrade.
+  if (answer->format_version() < kNewestFormatVersion) {
+    const std::string next =
+        absl::StrCat(session.options().endpoint, " runs an older program, which knows only format version ",
+                     answer->format_version(), ". For version ", kNewestFormatVersion,
+                     ", upgrade the servers one by one, and then run this command again");
+    if (!answer->raised()) return absl::FailedPreconditionError(next);
+    std::cerr << "note: " << next << "\n";
+  }
   FULMAR_RETURN_IF_ERROR(WaitForFormat(session, answer->format_version()));
   if (json) {
     const nlohmann::ordered_json out = {{"formatVersion", answer->format_version()}, {"raised", answer->raised()}};

@@ -35,11 +35,6 @@ std::string ModeText(admin::v1::ConsumeMode mode) { return mode == admin::v1::CO
 std::string ChannelsText(admin::v1::ChannelMode mode) { return mode == admin::v1::CHANNEL_MODE_ALL ? "all" : mode == admin::v1::CHANNEL_MODE_EXCLUSIVE ? "exclusive" : "shared"; }
 bool HasChosenChannels(const admin::v1::Group& group) { return group.channels() > admin::v1::CHANNEL_MODE_SHARED; }
 
-absl::Status CheckChannelsTaken(const admin::v1::Group& asked, const admin::v1::Group& stored) {
-  if (!HasChosenChannels(asked) || stored.channels() != admin::v1::CHANNEL_MODE_UNSPECIFIED) return absl::OkStatus();
-  return absl::FailedPreconditionError("the server runs an older program, which has ignored --channels");
-}
-
 ordered_json ToJson(const admin::v1::Group& group) {
   ordered_json delays = ordered_json::array();
   for (const google::protobuf::Duration& delay : group.retry_delays()) delays.push_back(delay.seconds() + delay.nanos() / 1e9);
@@ -302,7 +297,6 @@ struct ResetArguments {
 // A time lies behind the queues that are ahead, and before the others. Whoever wants a replay does not mean to skip in those.
 absl::Status CheckReplaySkipsNothing(Session& session, const admin::v1::ResetGroupOffsetRequest& request) {
   const auto preview = CallInsight(session, &InsightStub::PreviewReset, request);
-  if (absl::IsUnimplemented(preview.status())) return absl::OkStatus();  // a server of the first release
   if (!preview.ok()) return preview.status();
   // Nor does one who skips a lag know of the messages that are in none.
   const bool skips_unread = std::ranges::any_of(preview->queues(), [](const auto& move) { return move.skipped_unread() > 0; });
@@ -333,7 +327,7 @@ absl::Status Reset(Session& session, const ResetArguments& arguments, bool json)
   } else {
     return absl::InvalidArgumentError("name the new position with --to earliest|latest, --time TIME or --offset N");
   }
-  const std::string risk = RiskOfOwnOffsets(session, request) + (request.latest() ? "" : RiskOfReplay(session, request));
+  const std::string risk = RisksOfReset(session, request);
   if (arguments.dry_run) {
     std::cerr << risk;
     return PrintResetPreview(session, request, json);
@@ -370,7 +364,7 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
       const auto answer = CallAdmin(session, &AdminService::Stub::CreateGroup, request);
       if (!answer.ok()) return answer.status();
       PrintGroup(answer->group(), invocation.json, answer->created() ? "created" : "exists");
-      return CheckChannelsTaken(*group, answer->group());
+      return absl::OkStatus();
     };
   });
 
@@ -392,8 +386,7 @@ void AddGroupCommands(CLI::App& app, Invocation& invocation) {
       if (!answer.ok()) return answer.status();
       if (backlogs) backlogs->WarnOfChange(answer->group());
       PrintGroup(answer->group(), invocation.json, "updated");
-      if (absl::Status taken = CheckChannelsTaken(*group, answer->group()); !taken.ok()) return taken;
-      return CheckReplaced(request.replace(), answer->replaced());
+      return absl::OkStatus();
     };
   });
 

@@ -17,6 +17,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "services/common/grpc/json_options.h"
+#include "tools/fulmarctl/cluster_report.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
 
@@ -250,7 +251,7 @@ void AddHealth(CLI::App& cluster, Invocation& invocation) {
   const char* const help = "Say whether all is well, with servers and with messages. If not, the exit code is 7 or 8";
   cluster.add_subcommand("health", help)->callback([&invocation] {
     invocation.run = [&invocation](Session& session) {
-      const auto health = CallInsight(session, &InsightStub::GetHealth, v1::GetHealthRequest());
+      const absl::StatusOr<v1::GetHealthResponse> health = HealthOfCluster(session);
       if (health.ok()) WarnIfBroker(session);
       if (health.ok() && !health->all_is_well()) {
         const bool is_down = !health->problems().empty() && health->problems(0).severity() == v1::Finding::DOWN;
@@ -261,14 +262,14 @@ void AddHealth(CLI::App& cluster, Invocation& invocation) {
   });
 }
 
-// Administrators get more than their own row. Earlier servers do not know GetCaller.
+// Administrators get more than their own row.
 absl::Status ShowAccess(Session& session, bool json) {
   const auto caller = CallInsight(session, &InsightStub::GetCaller, v1::GetCallerRequest());
-  if (!caller.ok() && !absl::IsUnimplemented(caller.status())) return caller.status();
-  const bool sees_all = !caller.ok() || !caller->has_user() || absl::c_linear_search(caller->user().rights(), "admin");
+  if (!caller.ok()) return caller.status();
+  const bool sees_all = !caller->has_user() || absl::c_linear_search(caller->user().rights(), "admin");
   absl::StatusOr<v1::GetAccessResponse> all = v1::GetAccessResponse();
   if (sees_all) all = CallInsight(session, &InsightStub::GetAccess, v1::GetAccessRequest());
-  if (!all.ok() || !caller.ok()) return Show(all, json);
+  if (!all.ok()) return all.status();
   *all->mutable_caller() = *caller;
   if (!json) std::cout << WhoText(*caller) << (sees_all ? "\n" : "");
   return json || sees_all ? Show(all, json) : absl::OkStatus();

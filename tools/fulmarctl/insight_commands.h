@@ -22,8 +22,7 @@ absl::StatusOr<Response> CallInsight(Session& session,
   const auto context = session.NewContext();
   const grpc::Status status = (stub.*method)(context.get(), request, &response);
   if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
-    return absl::UnimplementedError(
-        "this needs a registry, broker or standalone server of the same version as fulmarctl");
+    return absl::UnimplementedError("this needs a registry, broker or standalone server");
   }
   if (!status.ok()) return session.ToStatus(status, *context);
   if constexpr (requires { response.missing(); }) {

@@ -308,15 +308,8 @@ void AddIdOptions(CLI::App& command, GetArguments& arguments) {
 }  // namespace
 
 absl::StatusOr<admin::v1::FindMessagesResponse> MessagePages::Read(const admin::v1::SearchMessagesRequest& request) {
-  // Older servers know only FindMessages, so that is used where it is enough. It needs all shards of the topic.
-  absl::Status unavailable;
-  if (request.body_contains().empty() && !request.newest_first() && !request.delayed() && missing_.empty()) {
-    auto found = CallAdmin(session_, &AdminService::Stub::FindMessages, request.find());
-    if (!absl::IsUnavailable(found.status())) return found;
-    unavailable = found.status();
-  }
   const auto answer = CallInsight(session_, &InsightStub::SearchMessages, request);
-  if (!answer.ok()) return unavailable.ok() ? answer.status() : unavailable;
+  if (!answer.ok()) return answer.status();
   for (const admin::v1::MissingShard& missing : answer->missing()) missing_.insert(missing.shard());
   return answer->found();
 }

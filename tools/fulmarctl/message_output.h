@@ -20,7 +20,7 @@ std::string ContentText(const v2::Message& message);
 // Nothing unless it is gzip or zlib, with at most kMaxBodyBytes inside.
 std::optional<std::string> Unpacked(std::string_view body);
 
-// "waiting", "handled" (sent again or dismissed), or "unknown" from an earlier server.
+// "waiting", "handled" (sent again or dismissed), or "unknown" if the server has not said it.
 std::string LetterStateText(const admin::v1::StoredMessage& letter);
 // " channel NAME", to follow the message's topic or place. Empty for a message without a channel.
 std::string InChannelText(const v2::Message& message);

@@ -108,8 +108,6 @@ absl::StatusOr<admin::v1::ListSubscriptionsResponse> SubscriptionsOf(Session& se
   admin::v1::ListSubscriptionsResponse all;
   do {
     const auto page = CallAdmin(session, &AdminService::Stub::ListSubscriptions, request);
-    if (absl::IsUnimplemented(page.status()))
-      return absl::FailedPreconditionError("the server runs an older program, which stores no subscriptions");
     if (!page.ok()) return page.status();
     all.mutable_subscriptions()->MergeFrom(page->subscriptions());
     request.set_page(page->next_page());

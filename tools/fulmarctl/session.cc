@@ -38,18 +38,21 @@ std::string WithFlagHint(const client::Status& error) {
   return error.message() + (client::internal::StatusFields::Of(error).reason == Reason::kPlaintextUnanswered ? " (else use --tls)" : "");
 }
 
+bool EndpointAnswers(SessionOptions options, const std::string& endpoint) {
+  options.endpoint = endpoint;
+  options.timeout = std::min(options.timeout, absl::Seconds(1));
+  Session session(std::move(options));
+  const auto health = grpc::health::v1::Health::NewStub(session.channel());
+  grpc::health::v1::HealthCheckResponse response;
+  const grpc::Status status = health->Check(session.NewContext().get(), {}, &response);
+  return status.error_code() != grpc::StatusCode::UNAVAILABLE && status.error_code() != grpc::StatusCode::DEADLINE_EXCEEDED;
+}
+
 std::string FirstThatAnswers(const SessionOptions& options) {
   const std::vector<std::string> endpoints = absl::StrSplit(options.endpoint, ',', absl::SkipWhitespace());
   if (endpoints.size() < 2) return options.endpoint;
-  SessionOptions one = options;
-  one.timeout = std::min(options.timeout, absl::Seconds(1));
   for (const std::string& endpoint : endpoints) {
-    one.endpoint = endpoint;
-    Session session(one);
-    const auto health = grpc::health::v1::Health::NewStub(session.channel());
-    grpc::health::v1::HealthCheckResponse response;
-    const grpc::Status status = health->Check(session.NewContext().get(), {}, &response);
-    if (status.error_code() != grpc::StatusCode::UNAVAILABLE && status.error_code() != grpc::StatusCode::DEADLINE_EXCEEDED) return endpoint;
+    if (EndpointAnswers(options, endpoint)) return endpoint;
   }
   return endpoints.front();
 }
@@ -80,7 +83,7 @@ absl::Status Session::ToStatus(const grpc::Status& status, const grpc::ClientCon
   const client::Status explained = dialer_.Explain(status, address.empty() ? options_.endpoint : address, connection().request_timeout);
   absl::Status said = common::FromGrpc(status, call);
   // The registry has answered then, though it may quote what gRPC says of the shard.
-  const bool is_of_server = ReasonOf(said) != Reason::kNone || released::IsFromShard(said.message());
+  const bool is_of_server = ReasonOf(said) != Reason::kNone;
   if (is_of_server || !client::internal::IsUnanswered(explained)) return said;
   return {said.code(), WithFlagHint(explained)};
 }

@@ -22,7 +22,7 @@ namespace v2 = apache::rocketmq::v2;
 
 struct SessionOptions {
   std::string endpoint = "127.0.0.1:8081";
-  std::vector<std::string> other_endpoints;  // to which producers and consumers move when that one fails
+  std::vector<std::string> other_endpoints;  // They are used when that one fails, or is cut off from the cluster.
   bool tls = false;
   std::string ca_file;             // empty: the system's roots
   std::string certificate_file, key_file;  // shown to a server that wants to see one; both or none
@@ -36,6 +36,8 @@ struct SessionOptions {
   std::string resource_namespace;  // of topics and groups in messages
 };
 
+// Waits for a second at most.
+bool EndpointAnswers(SessionOptions options, const std::string& endpoint);
 // The endpoint to use, of those in `options.endpoint`, with commas between them: the first one that answers; the first one if none does.
 std::string FirstThatAnswers(const SessionOptions& options);
 

@@ -73,11 +73,6 @@ void AddReplaceFlag(CLI::App& update, bool& replace, const std::string& exceptio
   update.add_flag("--replace", replace, absl::StrCat("Settings that you do not name get their defaults", exceptions));
 }
 
-absl::Status CheckReplaced(bool replace, bool replaced) {
-  if (replaced || !replace) return absl::OkStatus();
-  return absl::FailedPreconditionError("the server runs an older program, which has changed only the settings that were named");
-}
-
 void AddQuotaOptions(CLI::App& command, QuotaArguments& arguments, const std::string& what) {
   command.add_option("--quota-messages", arguments.messages, absl::StrCat("Limit of messages ", what, " per second on each shard; 0: the server's default applies"));
   command.add_option("--quota-bytes", arguments.bytes, absl::StrCat("Limit of bytes ", what, " per second on each shard; 0: the server's default applies"))->transform(SizeText());

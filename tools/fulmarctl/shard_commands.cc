@@ -98,18 +98,6 @@ absl::Status CheckIsMember(Session& session, const std::string& shard, uint64_t 
   return absl::NotFoundError(absl::StrCat("shard '", shard, "' has no replica ", id, ", so nothing was changed; `fulmarctl shard list` shows the ids"));
 }
 
-// An earlier server answers as soon as the old leader has stepped down, whoever wins the election.
-absl::Status AwaitElection(Session& session, const ShardReplicas& before, uint64_t to) {
-  const absl::Time end = absl::Now() + (session.options().timeout_given ? session.options().timeout : kSilence);
-  while (absl::Now() < end) {
-    for (const ShardReplicas& now : ListOf(session, before.shard()).value_or(std::vector<ShardReplicas>())) {
-      if (const auto outcome = admin::OutcomeOfTransfer(before, now, to)) return outcome->status();
-    }
-    std::this_thread::sleep_for(absl::ToChronoMilliseconds(kLookPeriod / 10));
-  }
-  return admin::NoLeaderAfterTransfer(before.shard());
-}
-
 struct Arguments {
   std::string shard;
   uint64_t id = 0, with = 0;
@@ -162,14 +150,9 @@ absl::Status Transfer(Session& session, const Arguments& arguments, bool json) {
   admin::v1::TransferLeaderRequest request;
   request.set_shard(arguments.shard);
   request.set_to(arguments.id);
-  const absl::StatusOr<std::vector<ShardReplicas>> before = ListOf(session, arguments.shard);
-  if (!before.ok()) return before.status();
   admin::v1::TransferLeaderResponse response;
   const auto context = session.NewContext(session.options().timeout_given ? absl::ZeroDuration() : kSilence);
   if (const grpc::Status asked = session.admin().TransferLeader(context.get(), request, &response); !asked.ok()) return session.ToStatus(asked, *context);
-  if (response.leader() == 0 && !before->empty()) {
-    if (absl::Status elected = AwaitElection(session, before->front(), arguments.id); !elected.ok()) return elected;
-  }
   Told(json, arguments, arguments.id == 0 ? "another replica leads" : absl::StrCat("replica ", arguments.id, " leads"));
   return absl::OkStatus();
 }
@@ -219,7 +202,6 @@ struct OwnWord {
     kNotAsked,    // the endpoint is an offset service, which knows no brokers
     kUnexpected,  // the cluster misses no shard of that name: it is drained and stopped, or there never was one
     kSilent,
-    kTooOld,
     kHolding,
     kEmpty,
   } is;
@@ -228,19 +210,11 @@ struct OwnWord {
 
 OwnWord AskShard(Session& session, const std::string& shard) {
   using Is = OwnWord::Is;
-  // Programs before this format version let a topic leave without some of its delayed messages, transactions and dead letters.
-  constexpr uint32_t kCountsEverything = 2;
   const auto status = CallAdmin(session, &AdminService::Stub::GetClusterStatus, admin::v1::GetClusterStatusRequest());
   if (!status.ok()) return {Is::kSilent, absl::StrCat("its leader cannot be asked: ", status.status().message())};
   const auto& processes = status->services();
   if (std::all_of(processes.begin(), processes.end(), [](const auto& process) { return process.role() == "offset"; }))
     return {Is::kNotAsked, "an offset service cannot ask a shard whether it is empty: give --endpoint a registry or a broker"};
-  for (const admin::v1::ServiceStatus& process : processes) {
-    const bool answers = process.presence() != admin::v1::PRESENCE_SILENT && process.presence() != admin::v1::PRESENCE_NEVER_SEEN;
-    if (process.role() != "broker" || process.log() != shard || !answers || process.newest_format_version() >= kCountsEverything) continue;
-    return {Is::kTooOld, absl::StrCat("its broker at ", process.endpoint(), " runs a program that is too old for a drain, and would lose delayed messages, "
-                                      "open transactions and dead letters. Upgrade it first")};
-  }
   const auto own = std::find_if(status->shards().begin(), status->shards().end(), [&](const auto& one) { return one.name() == shard; });
   if (own == status->shards().end() || !own->serving()) {
     return {own == status->shards().end() ? Is::kUnexpected : Is::kSilent,
@@ -250,8 +224,8 @@ OwnWord AskShard(Session& session, const std::string& shard) {
   if (own->topics() == 0) return {Is::kEmpty, ""};
   return {Is::kHolding, absl::StrCat("its leader still has ", own->topics(), " topics that the offset service does not list there",
                                      own->problem().empty() ? "" : " (" + own->problem() + ")",
-                                     ". Bring back or purge those that `fulmarctl topic deleted` shows as set aside. If there are none and this lasts, "
-                                     "upgrade its brokers. Giving the shard up now would lose their messages")};
+                                     ". Bring back or purge those that `fulmarctl topic deleted` shows as set aside. "
+                                     "Giving the shard up now would lose their messages")};
 }
 
 // One run of `shard drain`.
@@ -267,8 +241,8 @@ class ShardDrain {
     for (;;) {
       FULMAR_RETURN_IF_ERROR(TopicsOn(session_, shard_).status());  // from now on, the status has the offset service's shards
       const OwnWord word = AskShard(session_, shard_);
-      if (word.is == (waits ? Is::kNotAsked : Is::kTooOld)) return absl::FailedPreconditionError(absl::StrCat(shard_, " is not drained: ", word.why));
-      const bool is_in_doubt = word.is == Is::kSilent || word.is == Is::kTooOld || word.is == Is::kNotAsked;
+      if (waits && word.is == Is::kNotAsked) return absl::FailedPreconditionError(absl::StrCat(shard_, " is not drained: ", word.why));
+      const bool is_in_doubt = word.is == Is::kSilent || word.is == Is::kNotAsked;
       if (!waits && is_in_doubt) std::cerr << "warning: " << shard_ << " has not said what it holds: " << word.why << "\n";
       if (!waits) return Ask(/*cancel=*/false);
       if (is_in_doubt) {

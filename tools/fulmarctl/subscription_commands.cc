@@ -79,8 +79,6 @@ absl::StatusOr<Subscription> SetFilters(Session& session, const SubscriptionArgu
   const auto before = SubscriptionsOf(session, arguments.group, arguments.topic);
   const Backlogs backlogs = Backlogs::OfGroup(session, arguments.group, arguments.topic);
   const auto answer = CallAdmin(session, &AdminService::Stub::SetSubscriptionFilters, request);
-  if (absl::IsUnimplemented(answer.status()))
-    return absl::FailedPreconditionError("the server runs an older program, which cannot set a subscription's filters");
   if (!answer.ok()) return answer.status();
   WarnIfUnconfirmed(answer->unconfirmed());
   const bool is_known = before.ok() && !before->subscriptions().empty();
@@ -175,7 +173,7 @@ absl::Status ListDeletedSubscriptions(Session& session, const SubscriptionArgume
 }
 
 absl::Status UndeleteSubscription(Session& session, const SubscriptionArguments& arguments, bool json) {
-  // An older server would take the request for an ordinary one, and make a new subscription.
+  // A server of version 0.4.0 would take the request for an ordinary one, and make a new subscription.
   FULMAR_ASSIGN_OR_RETURN(const std::vector<Subscription> kept, DeletedSubscriptions(session, arguments));
   FULMAR_ASSIGN_OR_RETURN(const auto live, SubscriptionsOf(session, arguments.group, arguments.topic));
   if (kept.empty() && live.subscriptions().empty()) {

@@ -253,11 +253,11 @@ absl::Status UpdateTopic(Session& session, const TopicArguments& arguments, bool
   const auto backlogs = names_limits ? std::optional(Backlogs::OfTopic(session, wanted.name())) : std::nullopt;
   const auto answer = CallAdmin(session, &AdminService::Stub::UpdateTopic, request);
   if (!answer.ok()) return answer.status();
-  if (before) WarnOfNewOrder(session, *before, answer->topic());
+  if (before) WarnOfNewOrder(*before, answer->topic());
   if (backlogs) backlogs->WarnOfChange(answer->topic());
   SayWhatLimitsRemove(wanted.retention(), answer->topic());
   PrintTopic(answer->topic(), json, "updated");
-  return CheckReplaced(request.replace(), answer->replaced());
+  return absl::OkStatus();
 }
 
 absl::Status DescribeTopic(Session& session, const std::string& name, bool json) {

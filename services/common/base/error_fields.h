@@ -38,6 +38,7 @@ enum class Reason : uint8_t {
   kLogDamaged,
   kShortage,  // The process lacks file descriptors or memory.
   kCrowded,   // The process has as many connections as it admits.
+  kAwaitsMigration,  // The log has an old format, and nobody has allowed its migration.
   // These never leave the program that makes them, and have no name.
   kPlaintextUnanswered,  // A server that was called without TLS has not answered.
   kRangeBeyondObject,    // Object storage has none of the bytes that a read asks for.
@@ -80,6 +81,7 @@ inline constexpr auto kReasonNames = std::to_array<std::pair<Reason, std::string
     {Reason::kLogDamaged, "log_damaged"},
     {Reason::kShortage, "shortage"},
     {Reason::kCrowded, "crowded"},
+    {Reason::kAwaitsMigration, "awaits_migration"},
 });
 
 // Returns an empty text for a reason without a name.

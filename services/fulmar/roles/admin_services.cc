@@ -65,12 +65,18 @@ admin::v1::ServiceStatus ServiceRow(const char* role, const Process& process, co
     row.set_problem(std::string(health.message()));
     *row.add_causes() = admin::MakeCause(ReasonOf(health), health.message());
   }
+  if (const absl::Time expiry = process.certificate_expiry(); expiry != absl::InfiniteFuture())
+    *row.mutable_certificate_expiry() = v2edge::ToProto(expiry);
   row.set_version(Version());
   row.set_newest_format_version(kNewestFormatVersion);
   return row;
 }
 
-admin::v1::ServiceStatus RegistryRow(const Process& process) { return OwnRow(Role::kRegistry, process); }
+admin::v1::ServiceStatus RegistryRow(const Process& process) {
+  admin::v1::ServiceStatus row = OwnRow(Role::kRegistry, process);
+  row.set_classic_address(process.options().registry.classic_address);
+  return row;
+}
 
 admin::v1::ServiceStatus ReplicaRow(const Process& process, const ReplicaLink& link) {
   admin::v1::ServiceStatus row = OwnRow(link.service(), process);
@@ -83,7 +89,8 @@ admin::v1::ServiceStatus ReplicaRow(const Process& process, const ReplicaLink& l
 
 AdminServices::AdminServices(Process& process, Role service, index::DefinitionStore& definitions,
                              admin::AdminView& view, Known known)
-    : survey_(process.server().clients(),
+    : certificates_(process.server().clients(), process.control()),
+      survey_(process.server().clients(),
               [&process](const admin::v1::ServiceStatus& row) {
                 return process.ChannelTo(ServiceOfRow(row), row.endpoint());
               },
@@ -93,7 +100,8 @@ AdminServices::AdminServices(Process& process, Role service, index::DefinitionSt
                .known = known ? std::move(known) : [] { return std::vector<admin::v1::ServiceStatus>(); },
                .clock = process.machine().clock,
                .executor = process.control(),
-               .is_registry = service == Role::kRegistry}),
+               .is_registry = service == Role::kRegistry,
+               .read_expiry = std::bind_front(&CertificateReader::ReadExpiry, &certificates_)}),
       own_(
           definitions, view, process.machine().clock, process.server().data_plane(), SetLevelByName,
           [&process](const std::string& node, index::DoneStatus drained) { process.Drain(node, std::move(drained)); },

@@ -11,6 +11,7 @@
 #include "services/admin/cluster_survey.h"
 #include "services/admin/protocol_admin_handler.h"
 #include "services/fulmar/process/process.h"
+#include "services/fulmar/roles/certificate_reader.h"
 #include "services/index/ports.h"
 
 namespace fulmar {
@@ -33,6 +34,7 @@ class AdminServices {
   admin::AdminHandler& handler() { return own_; }
 
  private:
+  CertificateReader certificates_;
   admin::ClusterSurvey survey_;
   admin::AdminHandler own_;
   admin::ProtocolAdminHandler protocol_;

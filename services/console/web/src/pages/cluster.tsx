@@ -128,7 +128,7 @@ const processColumns: Column<ServiceStatus>[] = [
   {
     title: t.knowsFormat,
     number: true,
-    cell: ({ version, serving, newestFormatVersion }) => newestFormatVersion || (version && serving ? 1 : "?"),
+    cell: ({ newestFormatVersion }) => newestFormatVersion || "?",
   },
 ];
 

@@ -9,8 +9,7 @@ const alwaysShown: Part[] = ["offered", "acknowledged", "waiting"];
 
 /** What has become of the messages of each topic; in a broadcast group, for each client. */
 export function Balances({ queues, incomplete }: { queues: GroupQueueState[]; incomplete: boolean }) {
-  // A sum without the shards of an older version would look complete.
-  if (queues.length === 0 || queues.some(({ balance }) => !balance)) return null;
+  if (queues.length === 0) return null;
   const sums = new Map<string, Map<Part, bigint>>();
   for (const { topic, clientId, balance } of queues) {
     const name = clientId ? `${topic} / ${clientId}` : topic;

@@ -479,7 +479,7 @@ export const en = {
     topic: "Delete the topic and its messages",
     group: "Delete the group and its progress",
     final: "This cannot be undone.",
-    kept: "You can bring it back only for a while, by default a day, and not if an upgrade is still to be finalised.",
+    kept: "You can bring it back only for a while, by default a day.",
     topicEffect: (messages: Amount, groups: Amount) =>
       `The topic has ${some(messages, "message")} and ${some(groups, "group")}. Its delayed messages and open transactions go too.`,
     groupEffect: (lag: Amount, consumers: Amount) =>

@@ -1,5 +1,6 @@
 const election = "副本会在几秒内完成选举；否则请查看各副本的日志。";
-const startMissing = "请启动副本 {missing}。仅当它们连同磁盘永久丢失时，才使用 `fulmar recover --help`。";
+const startMissing =
+  "请启动副本 {missing}。如果它们正在运行，请改为查询其中之一，因为此服务器可能已被隔离。仅当它们连同磁盘永久丢失时，才使用 `fulmar recover --help`。";
 const told = "最近一次拒绝在 {ago} 秒前。客户端收到的错误：{error}";
 const makeRoom = "请清理或扩容磁盘，之后会自动恢复。";
 const withoutOffsets = "无法创建或修改主题和消费者组，分片也无法切换 Leader。";
@@ -246,6 +247,10 @@ export const findings: Record<string, [string, string]> = {
     "错误的时钟在 {log} 的日志中留下了时间 {time}，每条新消息都以它作为存储时间，因此消息不会过期。",
     "请检查其服务器的时钟。如果现在已经正确，请使用 --broker.wrong_time={seconds} 逐个重启。",
   ],
+  awaits_migration: [
+    "{log} 的数据格式过旧，迁移之前不可用：{detail}",
+    "请在所有服务器上运行 0.4.0 并执行 `fulmarctl cluster finalize`，或停止所有服务器后使用 --migrate 启动，参见 docs/upgrading.md。",
+  ],
   leader_short: [
     "{log}（{endpoint}）拒绝写入：{detail}",
     "请提高该进程或机器的资源上限，或停止占用资源的程序；写入会自动恢复。原因不在磁盘。",
@@ -283,6 +288,19 @@ export const findings: Record<string, [string, string]> = {
   replica_bad_network: [
     "{log} 的副本 {replica}（{endpoint}）网络异常：发往多数其他服务器的大消息未能及时得到响应。",
     "请检查该机器的 MTU、防火墙和负载。该副本会自动让出 Leader。",
+  ],
+  cut_off: [
+    "{endpoint} 仍在运行，但与其他继续提供服务的服务器失去了连接。",
+    "请检查该机器双向的网络和防火墙。它会自动重新加入，请保持其数据目录不变。",
+  ],
+  certificate_expired: [
+    "{endpoint} 的证书已于 {time} 过期。",
+    "请替换证书文件，无需重启，参见 docs/security.md。在此之前，校验证书的客户端和服务器无法连接它。",
+  ],
+  certificate_expires: ["{endpoint} 的证书将于 {time} 过期。", "请替换证书文件，无需重启，参见 docs/security.md。"],
+  replica_copied: [
+    "{log} 的副本 {replica}（{endpoint}）存在克隆：{detail} 上的进程具有相同的 ID 和日志，其他副本不会调用它。",
+    "请停止从磁盘或机器的克隆启动的那个进程。如果它是 {endpoint}，另一个进程会接替它。",
   ],
   replica_silent: [
     "{log} 的副本 {replica}（{endpoint}）没有响应。",
@@ -380,10 +398,6 @@ export const findings: Record<string, [string, string]> = {
   two_voters: [
     "{log} 只有两个有投票权的副本，缺一不可。",
     "如果第三个副本不是正在同步数据，也不是有意移除，请启动它。",
-  ],
-  index_format_refused: [
-    "{log} 的索引未能切换到 broker.index.format 指定的格式：副本 {replica} 尚未声明支持该格式。",
-    "请启动或升级该副本，或调高它的 broker.index.format。",
   ],
   process_too_old: ["{role} {endpoint} 运行的程序不支持格式版本 {version}。", "请使用与其他进程相同的程序启动它。"],
   upgrade_not_finalized: [

@@ -416,7 +416,7 @@ export const zh: typeof en = {
     topic: "删除主题及其消息",
     group: "删除消费者组及其消费进度",
     final: "此操作无法撤销。",
-    kept: "只能在一段时间内恢复（默认一天）；升级尚未最终确认时无法恢复。",
+    kept: "只能在一段时间内恢复（默认一天）。",
     topicEffect: (messages, groups) =>
       `此主题有 ${count(messages)} 条消息和 ${count(groups)} 个消费者组。其定时消息和未决事务也将一并删除。`,
     groupEffect: (lag, consumers) =>
