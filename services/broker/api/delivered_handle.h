@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <optional>
 #include <span>
 #include <string_view>
 
@@ -15,8 +14,7 @@
 namespace fulmar::broker {
 
 // Returns what a handle of these messages says about their store times. There is at least one.
-inline std::optional<StoreSpan> StoreSpanOf(std::span<const Delivered> messages, const HandleSource& source) {
-  if (!source.is_dated) return std::nullopt;
+inline StoreSpan StoreSpanOf(std::span<const Delivered> messages) {
   StoreSpan span{.first_ms = INT64_MAX, .last_ms = INT64_MIN};
   for (const Delivered& message : messages) {
     const int64_t ms = StoreTimeOfRecord(message.record.view());
@@ -36,7 +34,7 @@ inline std::string_view ReceiptHandleOf(const Delivered& message, const HandleSo
                        .term = source->term,
                        .serial = message.serial,
                        .instance = source->instance,
-                       .stored = StoreSpanOf({&message, 1}, *source)},
+                       .stored = StoreSpanOf({&message, 1})},
                       source->key, source->group, source->topic, room);
 }
 

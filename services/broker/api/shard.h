@@ -256,9 +256,7 @@ struct ShardStatus {
   log::ReplicaGroup replicas;
   index::KvStore::Stats index;
   uint32_t format_version = 0;  // of its log
-  uint32_t index_format = 0;
   index::Drains drains;  // of all shards, as far as this replica knows
-  uint64_t index_format_refused_for = 0;  // a replica that keeps the index from the format of the options; 0: none
   int64_t topics = 0, groups = 0, queues = 0, parked_receives = 0, in_flight = 0, clients = 0;
   int64_t undecided_transactions = 0, parked_transactions = 0;
   std::vector<OverdueBacklog> overdue_backlogs;  // the largest ones

@@ -18,7 +18,7 @@ namespace fulmar::broker {
 struct ShardOptions {
   std::string name = "shard-0";  // the `broker.name` of routes; at most kMaxShardNameBytes
   log::LogOptions log;
-  index::Drains earlier_drains;  // what an earlier version has kept beside the log
+  index::Drains earlier_drains;  // from the file `drained-shards`; a leader moves them into its log
 
   // Automatic creation.
   bool auto_create_topics = true;
@@ -89,8 +89,6 @@ struct ShardOptions {
   // The index is made durable after so many bytes of log, or so much time while something is not.
   uint64_t index_flush_bytes = 128 << 20;
   absl::Duration index_flush_interval = absl::Seconds(30);
-  // The format that the index is to have (index/rows/keys.h). 0: the newest for a new index, while an existing one keeps its own.
-  uint32_t index_format = 0;
   int64_t index_block_offsets = 4096;  // index::GroupIndex::kBlockOffsets. It is part of the format; other values are for tests
 
   // What became of each message (trace.h): the newest records, so many bytes of them. 0: none.

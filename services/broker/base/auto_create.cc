@@ -63,7 +63,6 @@ absl::Status OnOtherShards(const index::TopicDefinition& topic, const std::strin
 }  // namespace
 
 void AutoCreate::Start() {
-  context_.conflicts.clear();  // another leader may have ended them; the watch and the reminder find the rest again
   names_.Start();
   Watch();
 }
@@ -99,8 +98,6 @@ const index::GroupDefinition* AutoCreate::NewestGroup(const std::string& name) c
 void AutoCreate::Stop(const absl::Status& why) {
   watch_.reset();
   names_.Stop(why);
-  deleted_in_use_.clear();
-  united_.clear();
   for (auto& [name, waiting] : std::exchange(waiting_topics_, {})) {
     for (UseTopic& use : waiting.uses) std::move(use)(why);
   }
@@ -144,9 +141,8 @@ void AutoCreate::WithCurrentTopic(const std::string& name, int pauses, UseTopic 
         }
         if (!topic.ok()) return answer(std::move(use), StoreError("topic", name, topic.status()));
         const bool news = known == nullptr || known->definition.version < topic->version;
-        const bool is_twin = known != nullptr && known->definition.topic_id != topic->topic_id && context_.conflicts.contains(name);
         if (known == nullptr && !HeldHere(*topic)) return answer(std::move(use), OnOtherShards(*topic, context_.options.name));
-        if (!news || is_twin || !HeldHere(*topic)) return answer(std::move(use), absl::OkStatus());
+        if (!news || !HeldHere(*topic)) return answer(std::move(use), absl::OkStatus());
         if (known != nullptr && known->definition.topic_id != topic->topic_id && !known->deleting && pauses > 0) return pause();  // made again just now
         CopyAnswer({.kind = index::DefinitionEvent::kTopic, .topic = *topic}, [answer, use = std::move(use)](const absl::Status& status) mutable { answer(std::move(use), status); });
       }));
@@ -334,7 +330,7 @@ void AutoCreate::OnNamedEvent(index::DefinitionEvent event) {
       if (known != nullptr && known->definition.version >= event.group.version) return;
       return Copy(event.group, WatchAgainIfRefused());
     }
-    case index::DefinitionEvent::kGroupDeleted: return OnGroupDeleted(event.group);
+    case index::DefinitionEvent::kGroupDeleted: return DeleteGroup(event.group);
     case index::DefinitionEvent::kSubscription: return Copy(event.subscription, WatchAgainIfRefused());
     case index::DefinitionEvent::kFormat: return RaiseFormat(event.format_version);
     case index::DefinitionEvent::kAllNamed: return;
@@ -358,14 +354,10 @@ void AutoCreate::Copy(const index::SubscriptionDefinition& subscription, absl::A
   if (known != nullptr && known->version >= subscription.version) return std::move(done)(absl::OkStatus());
   // A service with older data has the subscriptions of another group under this name.
   const index::GroupDefinition* const newest = NewestGroup(subscription.group);
-  if (names_.applies() && (newest == nullptr || newest->created != subscription.group_created)) return std::move(done)(absl::OkStatus());
+  if (newest == nullptr || newest->created != subscription.group_created) return std::move(done)(absl::OkStatus());
   const Group* const group = context_.state.FindGroup(subscription.group);
   if (known == nullptr || group == nullptr || group->deleting) return Log(subscription, std::move(done));
-  index::SubscriptionDefinition heard = subscription;
-  // The authority is about to take the group back with its earlier time. Until then, the subscription must not look like that of another group.
-  if (const auto again = united_.find(heard.group); again != united_.end() && again->second == heard.group_created && group->definition.created < again->second)
-    index::MoveToGroup(group->definition.created, heard);
-  index::SubscriptionDefinition merged = index::Merge(group->definition, *known, std::move(heard));
+  index::SubscriptionDefinition merged = index::Merge(group->definition, *known, subscription);
   if (merged.start != subscription.start || merged.created != subscription.created) {
     ++merged.version;  // above the authority's, so that the next comparison repeats this if it gets lost
     context_.env.definitions.PutSubscription(merged, [](const auto&) {});
@@ -389,16 +381,9 @@ void AutoCreate::Log(const index::SubscriptionDefinition& subscription, absl::An
 // From here on nothing is appended to the topic, so that its last message stands before its deletion in the log.
 void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
   Topic* topic = context_.state.FindTopic(gone.name);
-  // By its name, too: the authority may have lost this one, made it again, and deleted that.
-  const bool known = topic != nullptr && (topic->definition.topic_id == gone.topic_id || topic->definition.version < gone.version);
+  const bool known = topic != nullptr && IsMeantBy(gone, *topic);
   const bool is_old_news = gone.version <= context_.state.definitions_version() && context_.state.subscriptions().OfTopic(gone.topic_id).empty();
   if (!known && is_old_news && !coming_topics_.contains(gone.name)) return;  // the watch repeats all deletions
-  if (const auto outdated = known && !topic->deleting ? FindOutdatedDeletion(context_, *topic, gone.version, names_.follows_since()) : std::nullopt) {
-    context_.AddConflict(gone.name, outdated->problem);
-    if (!outdated->cuts.empty()) on_outdated_.remove_oldest(outdated->cuts);
-    return;
-  }
-  context_.conflicts.erase(gone.name);
   const auto coming = coming_topics_.find(gone.name);
   if (coming != coming_topics_.end() && coming->second.last.version <= gone.version) {
     coming->second.deleted = true;  // its copy is applied before the record that is appended now
@@ -410,6 +395,41 @@ void AutoCreate::DeleteTopic(const index::TopicDefinition& gone) {
     FULMAR_LOG(kInfo, "topic_deleted_here", {{"shard", context_.options.name}, {"topic", gone.name}, {"messages", topic->messages()}});
   }
   AppendDeletion(log::RecordType::kTopicDeleted, EncodeTopicDeleted({known ? topic->definition.topic_id : gone.topic_id, gone.version, gone.name}));
+}
+
+void AutoCreate::DeleteGroup(const index::GroupDefinition& gone) {
+  Group* group = context_.state.FindGroup(gone.name);
+  // A group that was made again has a higher version than the deletion.
+  const bool known = group != nullptr && group->definition.version <= gone.version;
+  const auto coming = coming_groups_.find(gone.name);
+  if (coming != coming_groups_.end() && coming->second.last.version > gone.version) return;
+  if (known && !group->deleting && IsDeletionOfGroupOutdated(context_, *group, gone.version, names_.follows_since()))
+    return KeepGroup(group->definition, gone.version);
+  if (coming != coming_groups_.end()) {
+    coming->second.deleted = true;
+  } else if (!known || group->deleting) {
+    return;
+  }
+  if (known) {
+    FULMAR_LOG(kInfo, "group_deleted_here", {{"shard", context_.options.name}, {"group", gone.name}});
+    context_.state.MarkDeleting(*group);
+  }
+  AppendDeletion(log::RecordType::kGroupDeleted, EncodeGroupDeleted({gone.version, gone.name}));
+}
+
+// The group's version follows right after the deletion's, so a group that was created again since then keeps the name.
+void AutoCreate::KeepGroup(index::GroupDefinition group, uint64_t deletion) {
+  FULMAR_LOG(kWarn, "group_kept",
+             {{"shard", context_.options.name},
+              {"group", group.name},
+              {"why",
+               "it was in use, or this shard took messages for it, before the shard heard of its deletion; delete it "
+               "again if nobody needs it"}});
+  group.version = deletion + 1;
+  Copy(group, [this, group](const absl::Status& logged) {
+    if (!logged.ok()) return;  // The next leader hears of the deletion again.
+    context_.env.definitions.Remind({.topics = {}, .groups = {group}}, context_.OnShard<absl::Status>([this](const absl::Status&) { on_given_back_(); }));
+  });
 }
 
 // The authority does not say it twice: what the log refuses is repeated as long as this replica leads. The next leader hears of every
@@ -462,10 +482,6 @@ void AutoCreate::Copy(index::TopicDefinition topic, absl::AnyInvocable<void(absl
   const Topic* known = context_.state.FindTopic(topic.name);
   if (known != nullptr && known->definition.topic_id == topic.topic_id) KeepEnds(*known, topic);
   if (known != nullptr && known->definition == topic && !known->deleting) return std::move(done)(absl::OkStatus());
-  if (const absl::Status refused = context_.state.CheckIdentity(topic); !refused.ok()) {
-    context_.AddConflict(topic.name, refused);
-    return std::move(done)(errors::InternalServerError(refused.message()));
-  }
   NoteChangeOfShards(known, topic);
   coming_topics_[topic.name].Add(topic);
   context_.log->Append(log::RecordType::kTopicCopy, EncodeTopicCopy(topic), log::Durability::kSync, log::AppendClass::kInternal,
@@ -479,16 +495,6 @@ void AutoCreate::Copy(index::GroupDefinition group, absl::AnyInvocable<void(absl
   if (const index::GroupDefinition* const newest = NewestGroup(group.name); newest != nullptr && newest->version > group.version) group = *newest;
   const Group* known = context_.state.FindGroup(group.name);
   if (known != nullptr && known->definition == group && !known->deleting) return std::move(done)(absl::OkStatus());
-  const auto on_its_way = coming_groups_.find(group.name);
-  const bool succeeds = deleted_in_use_.contains(group.name) || (on_its_way != coming_groups_.end() && on_its_way->second.last.version == group.version);
-  if (known != nullptr && !known->deleting && known->definition.created != group.created && !succeeds) {
-    Unite(known->definition, group);
-    // The authority gets `own` first, and takes its settings if it has made the other one automatically.
-    done = [this, group, own = known->definition, done = std::move(done)](const absl::Status& logged) mutable {
-      if (logged.ok()) GiveBack({.topics = {}, .groups = {own, group}});
-      std::move(done)(logged);
-    };
-  }
   coming_groups_[group.name].Add(group);
   context_.log->Append(log::RecordType::kGroupCopy, EncodeGroupCopy(group), log::Durability::kSync, log::AppendClass::kInternal,
                        [this, name = group.name, done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {

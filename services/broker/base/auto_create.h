@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
-#include "absl/container/btree_set.h"
 #include "absl/functional/any_invocable.h"
 #include "services/broker/base/name_changes.h"
 #include "services/broker/base/shard_context.h"
@@ -83,7 +82,7 @@ class AutoCreate {
   const index::GroupDefinition* NewestGroup(const std::string& name) const;
 
   // For TopicMoves, where the authority and this shard disagree on a topic that is here.
-  // `compare` sees each definition of such a name first. True: it takes care of it.
+  // `compare` sees each definition of such a topic first. True: it takes care of it.
   using Compare = absl::AnyInvocable<bool(Topic& own, const index::TopicDefinition& of_authority)>;
   void CompareBy(Compare compare) { compare_ = std::move(compare); }
   // A definition that came as an answer, and may be ahead of the watch.
@@ -91,18 +90,10 @@ class AutoCreate {
   // Whether a definition of that name is on its way through the log. The next two would overwrite it.
   bool IsCopying(const std::string& name) const { return coming_topics_.contains(name) || names_.IsChangingTopic(name); }
   void LogOwn(index::TopicDefinition topic) { Copy(std::move(topic), [](const absl::Status&) {}); }
-  // Reminds the authority of these, and then of the subscriptions and the progress that belong to them.
-  void GiveBack(index::Definitions lost);
-  // Deletes `own` with its messages, so that the authority's topic of that name can be here.
-  void Replace(const Topic& own, const index::TopicDefinition& of_authority);
 
-  // For deletions that the shard hears of too late to obey them (outdated_deletion.h), and for an authority that has lost data.
-  struct OnOutdated {
-    absl::AnyInvocable<void(const absl::btree_map<index::QueueId, int64_t>& cuts)> remove_oldest;  // of a topic that stays
-    absl::AnyInvocable<void()> give_back;  // all subscriptions and progress
-    absl::AnyInvocable<bool(const std::string& group, absl::Time)> has_consumed_since;
-  };
-  void ReactBy(OnOutdated reactions) { on_outdated_ = std::move(reactions); }
+  // `given_back` runs when the authority has got back a group that the shard kept after its deletion (outdated_deletion.h).
+  // The authority then still lacks the group's subscriptions and progress.
+  void OnGivenBack(absl::AnyInvocable<void()> given_back) { on_given_back_ = std::move(given_back); }
 
   // Writes the subscription into the log, unless the shard has it already or is deleting its group or topic.
   void Copy(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done);
@@ -129,15 +120,12 @@ class AutoCreate {
   void Log(const index::SubscriptionDefinition& subscription, absl::AnyInvocable<void(absl::Status) &&> done);
   void RaiseFormat(uint32_t version);
   void DeleteTopic(const index::TopicDefinition& topic);
-  void OnGroupDeleted(const index::GroupDefinition& gone);
   void DeleteGroup(const index::GroupDefinition& group);
   void KeepGroup(index::GroupDefinition group, uint64_t deletion);
   void Copy(index::TopicDefinition topic, absl::AnyInvocable<void(absl::Status) &&> done);
   // What the shard has said of its end stays true, also when the authority has not heard of it.
   void KeepEnds(const Topic& known, index::TopicDefinition& topic) const;
   void Copy(index::GroupDefinition group, absl::AnyInvocable<void(absl::Status) &&> done);
-  // A group ends only by a deletion. So these two are one, although they differ in their time of creation. Leaves the earlier time in `heard`.
-  void Unite(const index::GroupDefinition& known, index::GroupDefinition& heard);
   bool HeldHere(const index::TopicDefinition& topic) const;
   void NoteElsewhere(const index::TopicDefinition& topic);
   // Fills ShardContext::members_come_until_ms.
@@ -145,16 +133,15 @@ class AutoCreate {
 
   ShardContext& context_;
   Compare compare_;
-  OnOutdated on_outdated_;
-  NameChanges names_{context_, [this] { return !coming_topics_.empty() || !coming_groups_.empty(); }};
+  absl::AnyInvocable<void()> on_given_back_ = [] {};
+  NameChanges names_{context_, [this] { return !coming_topics_.empty() || !coming_groups_.empty(); },
+                     [this](index::DefinitionEvent deletion) { OnNamedEvent(std::move(deletion)); }};
   std::unique_ptr<index::DefinitionStore::Watch> watch_;
   bool watches_again_soon_ = false;
   absl::btree_map<std::string, WaitingForName<UseTopic>> waiting_topics_;
   absl::btree_map<std::string, WaitingForName<UseGroup>> waiting_groups_;
   ComingByName<index::TopicDefinition> coming_topics_;
   ComingByName<index::GroupDefinition> coming_groups_;
-  absl::btree_set<std::string> deleted_in_use_;  // groups that wait to hear whether they have a successor
-  absl::btree_map<std::string, absl::Time> united_;  // groups that the authority has made again: when it did
   int64_t coming_subscriptions_ = 0;
   absl::btree_map<uint32_t, absl::Time> new_elsewhere_;  // topics that were just created on other shards, by id
 };

@@ -21,7 +21,7 @@ struct ClientRef;
 
 enum class Presence : uint8_t { kHere, kHungUp, kLeft, kVanished };
 
-// Which clients are there, for every protocol. No other rule decides that: they ask, or ShardImpl::ClientsGone() tells them.
+// Which clients are there, for every protocol. No other rule decides that: they ask, or Departures tells them.
 //
 //              ┌─── calls ────────────────────────┐
 //              ▼                                  │

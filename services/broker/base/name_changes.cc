@@ -8,12 +8,40 @@
 #include "services/index/notes/log_notes.h"
 
 namespace fulmar::broker {
+namespace {
+
+constexpr uint32_t kFormatWithSettledNames = 3;
+
+ShardState::ProgressId IdOfNamesNote() { return {index::kNamesGroup, {0, 0}, "", 0}; }
+
+// Returns the term in which the log has last caught up.
+std::optional<Term> TermOfNamesNote(const ShardContext& context) {
+  const auto note = context.state.logged_progress().find(IdOfNamesNote());
+  if (note == context.state.logged_progress().end()) return std::nullopt;
+  return Term{static_cast<int64_t>(note->second.sequence)};
+}
+
+// PrepareMigration() writes a note without a term.
+bool HasUnsettledNames(const ShardContext& context) { return TermOfNamesNote(context) == Term(); }
+
+bool HasNotCaughtUp(const ShardContext& context) {
+  return IsBeforeRestore(TermOfNamesNote(context).value_or(Term()), context.epoch());
+}
+
+void AppendNamesNote(ShardContext& context, Term term, absl::Time restored, DoneStatus done) {
+  context.log->Append(log::RecordType::kProgressBatch,
+                      EncodeProgressBatch({index::Encode(index::NamesNote(term, restored))}), log::Durability::kSync,
+                      log::AppendClass::kInternal,
+                      [done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
+                        std::move(done)(place.status());
+                      });
+}
+
+}  // namespace
 
 // ---- the line of events
 
 void NameChanges::Follow(index::DefinitionEvent event, Then then) {
-  has_heard_format_ = has_heard_format_ || event.format_version >= kFormatWithUndelete;
-  if (!applies()) return std::move(then)(&event);
   waiting_.emplace_back(std::move(event), std::move(then));
   if (waiting_.size() == 1) Resume();
 }
@@ -71,14 +99,30 @@ NameChanges::Next NameChanges::StepOfDefinition(const Definition& heard, Stored*
   if (!heard.deleted && (own == holder || (own == nullptr && holder->deleting))) return Next::kPassOn;
   if (own != nullptr && !index::Outranks(heard, own->definition)) return Next::kDone;
   if (is_copying_()) return Next::kWait;
-  if (holder != nullptr && !holder->deleting) {
-    // If the shard's own is the later one, the service has lost it, and gets it back with the next reminder.
-    if (index::KeepsName(holder->definition, heard)) return Next::kDone;
-    return Log(index::SetAside(holder->definition, context_.env.clock.Now()), holder);
-  }
+  if (holder != nullptr && !holder->deleting) return StepOfNamesakes(heard, *holder);
   const std::optional<Definition> wanted = Wanted(heard, own);
   if (!wanted || (own != nullptr && own->definition == *wanted)) return Next::kDone;
   return Log(*wanted, own);
+}
+
+// If the shard's own keeps the name, the service has lost it. The service gets it back with the next reminder, and then
+// sets the other one aside by KeepsName(). So a migrated one that is to keep the name needs the higher version.
+template <class Stored, class Definition>
+NameChanges::Next NameChanges::StepOfNamesakes(const Definition& heard, Stored& holder) {
+  const bool is_higher = index::KeepsName(holder.definition, heard);
+  const bool goes_by_creation = HasUnsettledNames(context_) && holder.definition.created != heard.created;
+  if (goes_by_creation ? holder.definition.created < heard.created : !is_higher) {
+    FULMAR_LOG(kWarn, "name_has_two_ids",
+               {{"shard", context_.options.name},
+                {"name", heard.name},
+                {"keeps_the_name", index::IdOf(heard)},
+                {"set_aside", index::IdOf(holder.definition)}});
+    return Log(index::SetAside(holder.definition, context_.env.clock.Now()), &holder);
+  }
+  if (is_higher) return Next::kDone;
+  Definition raised = holder.definition;
+  raised.version = heard.version + 1;
+  return Log(raised, &holder);
 }
 
 std::optional<index::TopicDefinition> NameChanges::Wanted(const index::TopicDefinition& heard, const Topic* own) const {
@@ -98,19 +142,23 @@ std::optional<index::TopicDefinition> NameChanges::Wanted(const index::TopicDefi
 bool NameChanges::HasLateMessages(const Topic& topic, uint64_t deletion) const {
   const std::optional<index::Deleted>& deleted = topic.definition.deleted;
   if (deleted && !index::WaitsForOperator(*deleted)) return false;
-  return FindOutdatedDeletion(context_, topic, deletion, follows_since_).has_value();
+  return IsDeletionOfTopicOutdated(context_, topic, deletion, follows_since_);
 }
 
-// Deletions from before format version 3 have no hidden name, and AutoCreate follows them.
+// Deletions from before format version 3 have no hidden name. AutoCreate follows them, unless the topic is set aside.
 NameChanges::Next NameChanges::StepOfPurge(const index::TopicDefinition& gone) {
-  Topic* const own = context_.state.FindStoredTopic(gone.topic_id);
-  if (own == nullptr || (!index::IsHiddenName(gone.name) && !own->definition.deleted)) return Next::kPassOn;
+  Topic* own = context_.state.FindStoredTopic(gone.topic_id);
+  if (Topic* const named = context_.state.FindTopic(gone.name); own == nullptr && named && IsMeantBy(gone, *named))
+    own = named;
+  if (own == nullptr) return Next::kPassOn;
   if (own->definition.version >= gone.version) return Next::kDone;
-  if (HasLateMessages(*own, gone.version)) {
+  if (!own->deleting && HasLateMessages(*own, gone.version)) {
+    if (is_copying_()) return Next::kWait;
     index::TopicDefinition kept = index::SetAside(own->definition, context_.env.clock.Now());
     kept.version = gone.version;
     return Log(kept, own);
   }
+  if (!index::IsHiddenName(gone.name) && !own->definition.deleted) return Next::kPassOn;
   FULMAR_LOG(
       kInfo, "topic_purged_here",
       {{"shard", context_.options.name}, {"topic", index::LastNameOf(own->definition)}, {"messages", own->messages()}});
@@ -177,15 +225,7 @@ void NameChanges::OnRefused(const absl::Status& why) {
   }
 }
 
-// ---- after a restore
-
-static ShardState::ProgressId IdOfNamesNote() { return {index::kNamesGroup, {0, 0}, "", 0}; }
-
-static bool HasNotCaughtUp(const ShardContext& context) {
-  const auto& notes = context.state.logged_progress();
-  const auto note = notes.find(IdOfNamesNote());
-  return IsBeforeRestore({note == notes.end() ? 0 : static_cast<int64_t>(note->second.sequence)}, context.epoch());
-}
+// ---- after a restore or a migration
 
 absl::Duration TimeSinceRestore(const ShardContext& context) {
   if (HasNotCaughtUp(context)) return absl::ZeroDuration();
@@ -194,7 +234,14 @@ absl::Duration TimeSinceRestore(const ShardContext& context) {
   return note.ok() ? context.env.clock.Now() - index::TimeOfNamesNote(*note) : absl::ZeroDuration();
 }
 
-bool NameChanges::MustCatchUp() const { return applies() && HasNotCaughtUp(context_); }
+void NameChanges::PrepareMigration(DoneStatus done) {
+  const bool has_names = !context_.state.topics().empty() || !context_.state.groups().empty();
+  if (context_.state.format_version() >= kFormatWithSettledNames || !has_names)
+    return std::move(done)(absl::OkStatus());
+  AppendNamesNote(context_, Term(), absl::UnixEpoch(), std::move(done));
+}
+
+bool NameChanges::MustCatchUp() const { return HasUnsettledNames(context_) || HasNotCaughtUp(context_); }
 
 void NameChanges::CatchUp(absl::AnyInvocable<void() &&> done) {
   Start();
@@ -205,7 +252,13 @@ void NameChanges::CatchUp(absl::AnyInvocable<void() &&> done) {
 void NameChanges::RepeatCatchUp() {
   if (catching_up_ != nullptr && !waiting_.empty()) return;
   const auto at_end = [this](const absl::StatusOr<index::DefinitionEvent*>& event) {
-    if (event.ok() && *event != nullptr && (*event)->kind == index::DefinitionEvent::kAllNamed) OnAllNamed();
+    if (!event.ok()) return catching_up_.reset();  // The log has refused a record, so all names must come again.
+    if (*event == nullptr) return;
+    using Event = index::DefinitionEvent;
+    if ((*event)->kind == Event::kAllNamed) return OnAllNamed();
+    // Otherwise, a successor would set aside what was deleted for good.
+    if ((*event)->kind == Event::kTopicDeleted || (*event)->kind == Event::kGroupDeleted)
+      delete_for_good_(std::move(**event));
   };
   const auto hear = [this, at_end](index::DefinitionEvent event) {
     if (catching_up_ != nullptr) Follow(std::move(event), at_end);
@@ -216,9 +269,8 @@ void NameChanges::RepeatCatchUp() {
 void NameChanges::OnAllNamed() {
   if (std::exchange(catching_up_, nullptr) == nullptr) return;
   // If the log refuses the note, the next leader catches up again.
-  context_.log->Append(log::RecordType::kProgressBatch,
-                       EncodeProgressBatch({index::Encode(index::NamesNote(context_.term, context_.env.clock.Now()))}),
-                       log::Durability::kSync, log::AppendClass::kInternal, [](const auto&) {});
+  const absl::Time restored = HasNotCaughtUp(context_) ? context_.env.clock.Now() : absl::UnixEpoch();
+  AppendNamesNote(context_, context_.term, restored, [](const absl::Status&) {});
   std::exchange(caught_up_, nullptr)();
 }
 

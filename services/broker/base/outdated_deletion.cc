@@ -1,10 +1,10 @@
 #include "services/broker/base/outdated_deletion.h"
 
 #include <algorithm>
+#include <optional>
 #include <vector>
 
 #include "absl/container/btree_set.h"
-#include "absl/strings/str_cat.h"
 #include "services/index/rows/key_index.h"
 
 namespace fulmar::broker {
@@ -32,7 +32,7 @@ absl::Time HeardInTimeFrom(const ShardContext& context, absl::Time follows_since
 
 std::vector<index::QueueEntry> FirstEntriesSince(const ShardContext& context, const Queue& queue, int64_t ms,
                                                  size_t most) {
-  const index::QueueIndex& index = context.state.index();
+  const QueueEntries& index = context.state.index();
   const int64_t first =
       index.FindByTime(queue.id, queue.counters, absl::FromUnixMillis(ms)).value_or(queue.counters.next);
   return index.Read(queue.id, first, queue.counters.next, most).value_or(std::vector<index::QueueEntry>());
@@ -73,23 +73,11 @@ absl::btree_set<uint32_t> TopicsOf(const ShardState& state, const index::GroupDe
 
 }  // namespace
 
-std::optional<OutdatedDeletion> FindOutdatedDeletion(const ShardContext& context, const Topic& topic, uint64_t version,
-                                                     absl::Time follows_since) {
-  const std::optional<int64_t> after = AfterLateDeletion(version, HeardInTimeFrom(context, follows_since));
-  if (!after) return std::nullopt;
-  const int64_t after_ms = *after;
-  if (!HasQueuedSince(context, topic, after_ms) && !MayHaveHeldSince(context, topic, after_ms)) return std::nullopt;
-  OutdatedDeletion outdated;
-  outdated.problem = absl::FailedPreconditionError(absl::StrCat(
-      "topic '", topic.definition.name, "' was deleted at ",
-      absl::FormatTime(absl::RFC3339_sec, absl::FromUnixMillis(after_ms), absl::UTCTimeZone()),
-      ", but this shard has taken messages for it before it heard of that, and keeps those. Create the topic again, to "
-      "consume or delete them. See \"A topic with two ids\" in docs/repair.md"));
-  for (const Queue* const queue : topic.queues) {
-    const auto first = context.state.index().FindByTime(queue->id, queue->counters, absl::FromUnixMillis(after_ms));
-    if (first.ok() && *first > queue->counters.min) outdated.cuts[queue->id] = *first;
-  }
-  return outdated;
+bool IsDeletionOfTopicOutdated(const ShardContext& context, const Topic& topic, uint64_t version,
+                               absl::Time follows_since) {
+  const std::optional<int64_t> after_ms = AfterLateDeletion(version, HeardInTimeFrom(context, follows_since));
+  return after_ms && (HasQueuedSince(context, topic, *after_ms) || MayHaveHeldSince(context, topic, *after_ms) ||
+                      !context.state.damage().ok());
 }
 
 bool IsDeletionOfGroupOutdated(ShardContext& context, const Group& group, uint64_t version, absl::Time follows_since) {

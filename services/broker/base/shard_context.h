@@ -58,37 +58,25 @@ struct ShardContext : private Lifetime {
   uint64_t claim_mark = 0;            // serials.mark() when the progress was claimed: what is out since then is known in full
   Quotas quotas{options};
   int64_t last_store_ms = 0;          // store times never go back, also when the clock does
-  // Topics of which the authority says what cannot be true here, and why: somebody must look (ShardState::CheckIdentity).
-  std::map<std::string, std::string> conflicts;
   DiskClaims disk_claims;  // leader only
   absl::Status imbalance;  // the first balance that did not add up under this leader
   // Topics that have just come to this shard or begun to leave it, by id. Until then, members of their groups may be on their way here.
   std::map<uint32_t, int64_t> members_come_until_ms;
   IdleCounters idle_counters;  // of channels, as far as this replica has carried them
-  void AddConflict(const std::string& topic, const absl::Status& why) {
-    if (!conflicts.emplace(topic, why.message()).second) return;
-    FULMAR_LOG(kError, "topic_refused", {{"shard", options.name}, {"topic", topic}, {"why", why}});
-  }
 
   // As the offset service is to know this shard.
   index::ShardLog Self() const {
     index::ShardLog self(options.name, state.log_identity());
     self.format_version = state.format_version();
     self.is_empty = state.topics().empty() && state.groups().empty();
-    self.applied = state.applied().position;
     self.leadership = static_cast<uint64_t>(absl::ToUnixNanos(leads_since));
-    self.position = unchecked_from.value_or(state.changed());
+    self.position = unchecked_from.value_or(state.end_of_changes());
     self.history = log->history();
     self.of_store = state.sighting();
-    self.drains = KnownDrains();
+    self.drains = state.drains();
     return self;
   }
   Epoch epoch() const { return {log->history(), term}; }
-  index::Drains KnownDrains() const {
-    index::Drains drains = state.drains();
-    index::TakeNewer(options.earlier_drains, drains);
-    return drains;
-  }
 
   // Whether a handle was made since the progress was claimed.
   bool IsOwn(const ReceiptHandle& handle) const { return handle.term == term && !serials.IsBefore(handle.serial, claim_mark); }

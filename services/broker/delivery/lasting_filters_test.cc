@@ -41,18 +41,14 @@ class LastingFiltersTest : public testing::Test, public MembersWorld {
   }
 };
 
-// The parameter is the format version and the topic's type.
-class IdleGroupTest : public LastingFiltersTest,
-                      public testing::WithParamInterface<std::tuple<uint32_t, index::TopicType>> {
+class IdleGroupTest : public LastingFiltersTest, public testing::WithParamInterface<index::TopicType> {
  protected:
   void SetUp() override {
-    std::tie(definitions.format_version, definitions.topics["t"].type) = GetParam();
+    definitions.topics["t"].type = GetParam();
     Start();
   }
 };
-INSTANTIATE_TEST_SUITE_P(, IdleGroupTest,
-                         testing::Combine(testing::Values(kFirstFormatVersion, kNewestFormatVersion),
-                                          testing::Values(index::TopicType::kNormal, index::TopicType::kMixed)));
+INSTANTIATE_TEST_SUITE_P(, IdleGroupTest, testing::Values(index::TopicType::kNormal, index::TopicType::kMixed));
 
 TEST_P(IdleGroupTest, SingleCallsWithANarrowerFilterSkipNothingHoweverManyThereAre) {
   Get(By("service", "*"));

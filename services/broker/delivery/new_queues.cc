@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "services/common/base/format_version.h"
-
 namespace fulmar::broker {
 
 using Reported = absl::StatusOr<index::TopicDefinition>;
@@ -20,7 +18,6 @@ void NewQueues::OnLock(const Topic& topic) {
 // If the report fails, the reader's next call repeats it. Retry topics get no new queues.
 void NewQueues::Mark(const Topic& topic, index::HolderReport::What what) {
   const uint32_t id = topic.definition.topic_id;
-  if (context_.state.format_version() < kFormatWithKindsOfReaders) return;
   if (topic.definition.name.starts_with(index::kRetryPrefix) || !marking_.insert(id).second) return;
   context_.env.definitions.ReportHolder(
       {.shard = context_.options.name, .topic_id = id, .what = what, .ends = {}},

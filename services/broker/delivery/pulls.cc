@@ -33,7 +33,7 @@ bool MustStop(const PullCommand& pull, const SubscribedQueue& own, int64_t offse
 }
 
 // A reader at the end of its queue costs no seek in the index.
-absl::StatusOr<std::vector<index::QueueEntry>> EntriesFor(const PullCommand& command, const index::QueueIndex& index, const Queue& queue, int64_t from) {
+absl::StatusOr<std::vector<index::QueueEntry>> EntriesFor(const PullCommand& command, const QueueEntries& index, const Queue& queue, int64_t from) {
   const size_t most = command.filter.takes_all() ? std::clamp(static_cast<size_t>(command.max_messages), kLeastScan, kScan) : kScan;
   std::vector<index::QueueEntry> entries;
   if (from < queue.counters.next) entries.reserve(std::min(most, static_cast<size_t>(queue.counters.next - from)));

@@ -4,8 +4,8 @@
 
 #include "services/broker/base/patience.h"
 #include "services/broker/base/slices.h"
-#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/groups/resumed_progress.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::broker {
@@ -41,17 +41,12 @@ void EnterFilters(const std::string& shard, const index::TopicDefinition& topic,
 }  // namespace
 
 void StoredSubscriptions::Start() {
-  serving_ = true;
-  if (context_.state.format_version() < kFormatWithSubscriptions) return;
   work_ = std::make_shared<Work>();
   LookAtAll();
   Compare();
 }
 
-void StoredSubscriptions::Stop() {
-  serving_ = false;
-  work_.reset();
-}
+void StoredSubscriptions::Stop() { work_.reset(); }
 
 void StoredSubscriptions::LookAtAll() {
   Slices::Run(context_, common::Work::kGroups,
@@ -73,10 +68,8 @@ void StoredSubscriptions::LookAtAll() {
 }
 
 void StoredSubscriptions::OnChanges(const Changes& changes) {
-  if (changes.format && serving_ && work_ == nullptr) return Start();
   if (work_ == nullptr) return;
   for (const Id& id : changes.subscriptions) Follow(id);  // before a client can ask
-  for (const Id& id : changes.removed_subscriptions) RemoveForTwin(id);
   const index::SubscriptionTable& table = context_.state.subscriptions();
   for (const std::string& group : changes.groups) {
     for (const Id& id : table.OfGroup(group)) work_->to_follow.insert(id);
@@ -108,8 +101,7 @@ void StoredSubscriptions::OnAdded(Subscription& place) {
   const index::GroupDefinition& group = place.group->definition;
   const bool may_start_earlier = work_ != nullptr && place.ordered() && place.instance == nullptr &&
                                  group.from == index::StartFrom::kLatest && Find(id).group != nullptr &&
-                                 context_.state.subscriptions().FindLive(group, id.topic_id) == nullptr &&
-                                 !context_.conflicts.contains(place.topic_name());
+                                 context_.state.subscriptions().FindLive(group, id.topic_id) == nullptr;
   if (!may_start_earlier) return;
   place.start_wait.Begin();
   context_.After(absl::Milliseconds(times::kAwaitsStartMs), WhileServing([this, number = place.id] {
@@ -127,11 +119,7 @@ void StoredSubscriptions::StopWaiting(Subscription& place) {
 }
 
 void StoredSubscriptions::Report(const Subscription& place) {
-  if (work_ == nullptr) {  // only the progress of the first queue can keep the filters
-    if (serving_ && !place.queues().empty() && place.queues().first().writes.is_worth_keeping())
-      changes_.Changed(place.queues().first());
-    return;
-  }
+  if (work_ == nullptr) return;
   work_->to_report.insert({place.group_name(), place.topic->definition.topic_id});
   Schedule();
 }
@@ -167,8 +155,7 @@ StoredSubscriptions::Pair StoredSubscriptions::Find(const Id& id) {
 
 void StoredSubscriptions::Follow(const Id& id) {
   const Pair pair = Find(id);
-  if (pair.group == nullptr) return FollowForTwin(id);
-  if (pair.group->definition.mode != index::ConsumeMode::kClustering) return;
+  if (pair.group == nullptr || pair.group->definition.mode != index::ConsumeMode::kClustering) return;
   const Definition* const stored = context_.state.subscriptions().FindLive(pair.group->definition, id.topic_id);
   Subscription* place = consumers_.Find(id.group, id.topic_id);
   if (stored == nullptr && place != nullptr) Report(*place);  // a new group has taken it over
@@ -187,7 +174,7 @@ void StoredSubscriptions::Follow(const Id& id) {
 // those that it has offered only to a subscription that was deleted since.
 void StoredSubscriptions::KeepToStart(Subscription& place, const Definition& stored) {
   const uint64_t generation = context_.state.subscriptions().GenerationOf(place.group->definition, stored.topic_id);
-  // Earlier versions stored no basis. Their progress is older than any deletion that a subscription names.
+  // Progress from format version 1 has no basis. It is older than any deletion that a subscription names.
   const bool follows_deletion =
       stored.earlier_removed != 0 && stored.origin != index::SubscriptionOrigin::kEarlierProgress;
   const Basis unknown{follows_deletion ? 0 : generation, stored.start};
@@ -253,13 +240,7 @@ std::optional<StoredSubscriptions::Definition> StoredSubscriptions::Wanted(const
   const bool is_lacking = work_->lacking.erase(id) > 0;
   const Definition* const stored = context_.state.subscriptions().Find(id);
   const Pair pair = Find(id);
-  if (pair.group == nullptr) {
-    const bool is_of_twin = std::ranges::any_of(twins_, [&](const auto& ids) { return ids.second == id.topic_id; });
-    if (!is_lacking || !is_of_twin || stored == nullptr) return std::nullopt;
-    work_->lacking.insert(id);
-    return *stored;
-  }
-  if (const auto twin = twins_.find(id.topic_id); twin != twins_.end()) return WantedForTwin(pair, twin->second);
+  if (pair.group == nullptr) return std::nullopt;
   const index::GroupDefinition& group = pair.group->definition;
   Subscription* const place = AnyPlace(pair);
 
@@ -317,9 +298,6 @@ void StoredSubscriptions::OnAnswer(const Id& id, const absl::Status& status) {
   context_.After(kReportPause, WhileServing([this, id] {
                    work_->paused = false;
                    work_->to_report.insert(id);
-                   for (const auto& [own, of_authority] : twins_) {
-                     if (of_authority == id.topic_id) work_->to_report.insert({id.group, own});
-                   }
                    Schedule();
                  }));
   Schedule();

@@ -9,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/functional/any_invocable.h"
 #include "services/broker/base/auto_create.h"
@@ -29,7 +28,7 @@ namespace fulmar::broker {
 //
 // A report is the whole subscription as it should be, based on the copy here. If another shard was faster, the answer
 // brings its change, and this one reports again. Groups go on while the service is away; only OnAdded() may make one
-// wait. Does nothing before format version 2. Borrows everything. Leader only.
+// wait. Borrows everything. Leader only.
 class StoredSubscriptions {
  public:
   struct Reactions {
@@ -56,11 +55,6 @@ class StoredSubscriptions {
   void OnUsed(const Subscription& place);
   // The filters of its members have changed.
   void Report(const Subscription& place);
-  // The offset service knows the topic's name under this id. If it is another one, the subscriptions of that id count
-  // for the topic here too, but without their filters.
-  void OnIdOfAuthority(const Topic& topic, uint32_t id);
-  // Whether the offset service's topic has what this twin's subscriptions say. If not, they are reported again.
-  bool HandOverTwin(const Topic& topic);
   // The offset service may have lost subscriptions, and gets them back.
   void Compare();
   // For those who look at what they have just changed. `done` runs when the group's subscriptions are here as the
@@ -84,8 +78,6 @@ class StoredSubscriptions {
   void Follow(const Id& id);
   // They are followed in later steps.
   void FollowAll(std::vector<Id> ids);
-  void FollowForTwin(const Id& id);
-  void RemoveForTwin(const Id& id);
   Subscription* GivePlace(const Pair& pair, const Definition& stored);
   void KeepToStart(Subscription& place, const Definition& stored);
   void SkipToStart(Subscription& place, absl::Time start);
@@ -93,7 +85,6 @@ class StoredSubscriptions {
   // Nullopt: there is nothing to report.
   std::optional<Definition> Wanted(const Id& id);
   static index::SubscriptionOrigin OriginOf(const Subscription& place);
-  std::optional<Definition> WantedForTwin(const Pair& pair, uint32_t id_of_authority);
   Subscription* AnyPlace(const Pair& pair);
   void Send(Definition wanted);
   void OnAnswer(const Id& id, const absl::Status& status);
@@ -121,8 +112,6 @@ class StoredSubscriptions {
     };
   }
   std::shared_ptr<Work> work_;
-  bool serving_ = false;
-  absl::btree_map<uint32_t, uint32_t> twins_;  // from the id here to that at the offset service
 };
 
 }  // namespace fulmar::broker

@@ -132,35 +132,6 @@ TEST_F(StoredSubscriptionsTest, AnEarlierStartCountsAlthoughAConsumerHasComeBefo
   EXPECT_THAT(Drain("t", "late"), ElementsAre("a1"));
 }
 
-// The offset service has lost the topic, which was then created again on another shard, and subscribed later.
-TEST_F(StoredSubscriptionsTest, AnEmptyTwinStaysUntilTheOffsetServiceHasTheEarlierStartOfItsSubscription) {
-  definitions.format_version = kFormatWithSubscriptions;
-  Start();
-  const absl::Time earlier = absl::FromUnixSeconds(absl::ToUnixSeconds(clock.Now()));
-  Store([&](SubscriptionDefinition& it) {
-    it.origin = index::SubscriptionOrigin::kOperator;
-    it.start = earlier;
-  });
-  SubscriptionDefinition again = Stored().value();
-  Kill();
-  index::TopicDefinition& topic = definitions.topics["t"];
-  again.topic_id = topic.topic_id = 901;
-  again.start = topic.created = clock.Now();
-  topic.shards = {"shard-b"};
-  topic.version += 10;
-  definitions.subscriptions = {};
-  definitions.PutSubscription(again, [](const auto&) {});
-
-  definitions.away = true;
-  Start();
-  scheduler.RunFor(absl::Seconds(10));
-  definitions.away = false;
-  scheduler.RunFor(absl::Seconds(10));
-
-  EXPECT_EQ(definitions.subscriptions.Find({"g", 901})->start, earlier);
-  EXPECT_EQ(Status().health, absl::OkStatus());  // the twin has left
-}
-
 // The ordered group "late" starts behind the message "a1", and the shard is cut off from the offset service.
 class LateOrderedGroupTest : public StoredSubscriptionsTest {
  protected:
@@ -484,42 +455,23 @@ TEST_F(StoredSubscriptionsTest, AnOffsetServiceThatHasLostOneGetsItBack) {
   EXPECT_EQ(Stored().value().created, before.created);
 }
 
-TEST(StoredFiltersTest, InEveryFormatTheOnlyFilterOfAGroupOutlastsARestart) {
-  for (const uint32_t version : {kFirstFormatVersion, kNewestFormatVersion}) {
-    MembersWorld world;
-    world.definitions.format_version = version;
-    world.Start();
-    MembersWorld::Classic old{.id = "old", .filter = "b", .connection = 1},
-        first{.id = "first", .filter = "a", .connection = 2};
-    world.Announce(old);
-    ASSERT_TRUE(world.Take(old).ok());
-    world.scheduler.RunFor(absl::Seconds(1));
-    world.Pull(old);
-    world.Put({"b1", "a1"});
-    world.Crash();
-
-    world.Announce(first);
-    ASSERT_TRUE(world.Take(first).ok());
-    EXPECT_THAT(world.Pull(first), IsEmpty()) << "with version " << version;
-    world.scheduler.RunFor(absl::Seconds(20));
-    world.Announce(old);
-    ASSERT_TRUE(world.Take(old).ok());
-    EXPECT_THAT(world.Pull(old), ElementsAre("b1")) << "with version " << version;
-  }
-}
-
-TEST_F(StoredSubscriptionsTest, FinalizingDerivesThemFromProgress) {
-  definitions.format_version = kFirstFormatVersion;
+TEST_F(StoredSubscriptionsTest, TheOnlyFilterOfAGroupOutlastsARestart) {
   Start();
-  Put({"a1"});
-  Get(By("a", "a"));
+  Classic old{.id = "old", .filter = "b", .connection = 1}, first{.id = "first", .filter = "a", .connection = 2};
+  Announce(old);
+  ASSERT_TRUE(Take(old).ok());
+  scheduler.RunFor(absl::Seconds(1));
+  Pull(old);
+  Put({"b1", "a1"});
   Crash();
-  EXPECT_EQ(Stored(), std::nullopt);
-  for (const auto& [key, kept] : progress.kept) EXPECT_FALSE(kept.counts.has_value()) << "older programs read none";
 
-  definitions.RaiseFormat(kFormatWithSubscriptions, [](const absl::Status&) {});
-  EXPECT_EQ(Stored().value().origin, index::SubscriptionOrigin::kEarlierProgress);
-  EXPECT_EQ(Status().format_version, kFormatWithSubscriptions);
+  Announce(first);
+  ASSERT_TRUE(Take(first).ok());
+  EXPECT_THAT(Pull(first), IsEmpty());
+  scheduler.RunFor(absl::Seconds(20));
+  Announce(old);
+  ASSERT_TRUE(Take(old).ok());
+  EXPECT_THAT(Pull(old), ElementsAre("b1"));
 }
 
 TEST_F(StoredSubscriptionsTest, VersionAndCopiesOutlastTheSegmentsThatStoredThem) {
@@ -534,7 +486,7 @@ TEST_F(StoredSubscriptionsTest, VersionAndCopiesOutlastTheSegmentsThatStoredThem
   Kill();
   kv = std::make_unique<index::MemKv>();
   definitions.subscriptions = {};
-  definitions.format_version = kFirstFormatVersion;
+  definitions.format_version = kOldestRunningFormat;
   Start();
 
   EXPECT_EQ(Status().format_version, kNewestFormatVersion);

@@ -34,28 +34,20 @@ std::string FirstFew(std::vector<std::string> items, bool are_all = true) {
 
 std::string MomentText(absl::Time time) { return absl::FormatTime(absl::RFC3339_sec, time, absl::UTCTimeZone()); }
 
-bool AreTwins(const Topic& topic, const index::TopicDefinition& of_authority) { return topic.definition.topic_id != of_authority.topic_id; }
-
-// The log's copy of a topic that has left says that each queue ends one message later than it does. So the next message would void the mark, and
-// every version reads it as a closed topic.
+// The log's copy of a topic that has left says that each queue ends one message later than it does. So the next message would void the mark.
 std::vector<int64_t> EndsAfterLeaving(const Topic& topic) {
   std::vector<int64_t> ends;
   for (const Queue* const queue : topic.queues) ends.push_back(queue->counters.next + 1);
   return ends;
 }
 
-// The shard's own definition, on the shards of the authority's. It is closed here unless the authority sends messages here.
+// Returns the shard's own definition, which is not closed yet, on the shards of the authority's and closed here.
 index::TopicDefinition PlacedLike(const index::TopicDefinition& of_authority, const index::TopicDefinition& own, const std::string& shard) {
   index::TopicDefinition placed = own;
   placed.shards = of_authority.shards;
   placed.closed = of_authority.closed;
-  if (!index::IsHeldBy(placed, shard)) placed.closed.push_back({.shard = shard, .ends = {}});
-  const ClosedShard* const before = index::FindClosed(own, shard);
-  for (ClosedShard& closed : placed.closed) {
-    if (closed.shard == shard) closed.ends = before == nullptr ? std::vector<int64_t>() : before->ends;
-  }
-  // Routes name the authority's queues.
-  if (!index::HasMessageGroups(own.type) || index::FindClosed(placed, shard) != nullptr) placed.queues = std::max(own.queues, of_authority.queues);
+  placed.closed.push_back({.shard = shard, .ends = {}});
+  placed.queues = std::max(own.queues, of_authority.queues);  // Routes name the authority's queues.
   return placed;
 }
 
@@ -99,7 +91,7 @@ void TopicMoves::OnTopics(const std::vector<std::string>& names) {
       topic->ends.clear();
     }
     // Each copy in the log clears this, also one that only repeats the last.
-    if (const index::TopicDefinition* const other = Differing(*topic); other != nullptr && !AreTwins(*topic, *other)) topic->left = HasLeft(*topic);
+    if (Differing(*topic) != nullptr) topic->left = HasLeft(*topic);
     Watch(*topic);
     // Those who wait for the shards before this one.
     if (index::HasMessageGroups(topic->definition.type)) consumers_.ForEachWithWaiting(topic->definition.topic_id, [this](Subscription& subscription) { wake_(subscription); });
@@ -192,10 +184,6 @@ void TopicMoves::Report(const Topic& topic, What what, Leaving& leaving) {
   if (what == What::kHolds) {
     for (const Queue* const queue : topic.queues) report.ends.push_back(queue->counters.next);
   }
-  if (const index::TopicDefinition* const other = Differing(topic); other != nullptr && AreTwins(topic, *other)) {
-    report.topic_id = other->topic_id;
-    std::fill(report.ends.begin(), report.ends.end(), 0);
-  }
   leaving.asking = true;
   context_.env.definitions.ReportHolder(std::move(report), context_.OnShard<absl::StatusOr<index::TopicDefinition>>(
                                                                [this, topic_id = topic.definition.topic_id, what, name = topic.definition.name](const absl::StatusOr<index::TopicDefinition>& answer) {
@@ -234,25 +222,15 @@ void TopicMoves::KeepProgress(const Topic& topic, Leaving& leaving) {
 bool TopicMoves::Compare(Topic& topic, const index::TopicDefinition& of_authority) {
   const std::string& self = context_.options.name;
   const index::TopicDefinition& own = topic.definition;
-  const index::TopicDefinition* const before = Differing(topic);
-  const bool was_twin = before != nullptr && AreTwins(topic, *before), is_twin = AreTwins(topic, of_authority);
-  if (is_twin && !index::IsHeldBy(own, self)) return false;  // the log of a shard with another name
-  if (!index::Succeeds(topic.definition, of_authority)) tell_id_(topic, of_authority.topic_id);
-  if (was_twin != is_twin) context_.conflicts.erase(own.name);
   const bool is_held = index::IsHeldBy(of_authority, self);
-  if (!is_twin && (is_held || of_authority.version <= own.version)) {
+  if (is_held || of_authority.version <= own.version) {
     differing_.erase(own.topic_id);
     // Another shard has given back the definition from before the topic left.
     if (is_held && of_authority.version == own.version && std::exchange(topic.left, false)) Watch(topic);
     return false;
   }
   differing_[own.topic_id] = of_authority;
-  if (is_twin) {
-    if (!definitions_.IsCopying(own.name)) topic.left = false;  // otherwise it is being replaced
-    context_.AddConflict(own.name, TwinProblem(topic, of_authority));
-  } else if (HasLeft(topic)) {
-    topic.left = true;
-  }
+  if (HasLeft(topic)) topic.left = true;
   if (!topic.left) Watch(topic);
   return true;
 }
@@ -260,7 +238,7 @@ bool TopicMoves::Compare(Topic& topic, const index::TopicDefinition& of_authorit
 const index::TopicDefinition* TopicMoves::Differing(const Topic& topic) const {
   const auto found = differing_.find(topic.definition.topic_id);
   if (found == differing_.end()) return nullptr;
-  return AreTwins(topic, found->second) || found->second.version > topic.definition.version ? &found->second : nullptr;
+  return found->second.version > topic.definition.version ? &found->second : nullptr;
 }
 
 bool TopicMoves::HasLeft(const Topic& topic) {
@@ -277,31 +255,20 @@ int64_t TopicMoves::CountLeft() const {
   });
 }
 
-std::optional<absl::Duration> TopicMoves::Reconcile(Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving) {
-  const std::string& self = context_.options.name;
+absl::Duration TopicMoves::Reconcile(Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving) {
   if (leaving.asking || definitions_.IsCopying(topic.definition.name) || !timers_counted_) return kInAMoment;
-  if (index::Succeeds(topic.definition, of_authority)) return Outrank(topic, of_authority, leaving);
-  const ClosedShard* const own = index::FindClosed(topic.definition, self);
-  const bool is_held = index::IsHeldBy(of_authority, self);
+  const ClosedShard* const own = index::FindClosed(topic.definition, context_.options.name);
   // Whether consumed messages stay for later groups is for the authority to say.
-  const bool may_go = !is_held && own != nullptr && !own->ends.empty() && (leaving.offered || topic.messages() == 0);
-  if ((!AreTwins(topic, of_authority) && HasLeft(topic)) || (may_go && Wanted(topic, 1).empty())) {
-    if (AreTwins(topic, of_authority) && !hand_over_twin_(topic)) return kLookPeriod;
-    Leave(topic, of_authority);
+  const bool may_go = own != nullptr && !own->ends.empty() && (leaving.offered || topic.messages() == 0);
+  if (HasLeft(topic) || (may_go && Wanted(topic, 1).empty())) {
+    Leave(topic);
     return kInAMoment;
   }
-  if (own == nullptr || AreTwins(topic, of_authority)) {
-    index::TopicDefinition placed = PlacedLike(of_authority, topic.definition, self);
-    if (AreTwins(topic, of_authority)) placed = SetLike(of_authority, std::move(placed), context_.options.retention_time);
-    if (placed != topic.definition) {
-      definitions_.LogOwn(std::move(placed));
-      return kAskAgain;
-    }
+  if (own == nullptr) {
+    definitions_.LogOwn(PlacedLike(of_authority, topic.definition, context_.options.name));
+    return kAskAgain;
   }
-  if (!is_held) return own->ends.empty() ? Close(topic, leaving) : Join(topic, leaving);
-  // Registries route by the newer of two twins.
-  if (of_authority.version < topic.definition.version) return Join(topic, leaving);
-  return std::nullopt;
+  return own->ends.empty() ? Close(topic, leaving) : Join(topic, leaving);
 }
 
 absl::Duration TopicMoves::Join(const Topic& topic, Leaving& leaving) {
@@ -314,15 +281,8 @@ absl::Duration TopicMoves::Join(const Topic& topic, Leaving& leaving) {
   return kLookPeriod;
 }
 
-void TopicMoves::Leave(Topic& topic, const index::TopicDefinition& of_authority) {
+void TopicMoves::Leave(Topic& topic) {
   topic.left = true;  // its messages go with the retention
-  if (AreTwins(topic, of_authority)) {
-    // As if the authority's topic had just left this shard, without ever having had a message here.
-    index::TopicDefinition left = of_authority;
-    left.closed.push_back({.shard = context_.options.name, .ends = std::vector<int64_t>(static_cast<size_t>(left.queues), 1)});
-    --left.version;
-    return definitions_.Replace(topic, left);
-  }
   index::TopicDefinition marked = topic.definition;
   for (ClosedShard& closed : marked.closed) {
     if (closed.shard == context_.options.name) closed.ends = EndsAfterLeaving(topic);
@@ -534,9 +494,8 @@ void TopicMoves::OnReset(Subscription& subscription) {
 void TopicMoves::AskAboutEarlierShards(Subscription& subscription) {
   if (!subscription.move_wait.BeginQuestion(context_.NowMs())) return;
   const index::TopicDefinition& topic = subscription.topic->definition;
-  const index::TopicDefinition* const other = Differing(*subscription.topic);
   context_.env.progress.HasCaughtUp(
-      context_.options.name, (other == nullptr ? topic : *other).topic_id, subscription.group_name(), subscription.instance == nullptr ? "" : subscription.instance->client_id,
+      context_.options.name, topic.topic_id, subscription.group_name(), subscription.instance == nullptr ? "" : subscription.instance->client_id,
       context_.OnShard<absl::StatusOr<bool>>([this, id = subscription.id, version = topic.version](const absl::StatusOr<bool>& caught_up) {
         const auto ended = [this, id](uint64_t with) {
           Subscription* const still = consumers_.Find(id);

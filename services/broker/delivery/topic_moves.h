@@ -2,7 +2,6 @@
 #define FULMAR_BROKER_TOPIC_MOVES_H_
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -29,12 +28,8 @@ absl::Status CheckTakes(const Topic& topic, std::string_view shard, bool has_gro
 //                    ─► gone with the retention, or consumed to the end while the shard is drained ─► the authority says that it has left
 //   here             a group that gets message groups in order, or locks its queues, gets nothing before it is done with what lies on the shards before this one
 //
-// An authority that has lost data can be wrong about what lies here, so a topic never leaves on its word alone:
-//
-//   dropped   its definition does not name this shard, which has not finished leaving. The shard closes the topic, and joins it again as a closed one
-//   twin      it knows the name under another id. If the shard's own topic was created later, it replaces the authority's.
-//             Otherwise it goes where the authority's goes, and joins that as a closed shard if need be.
-//             When it leaves, it is deleted. The authority keeps no progress under its id, so no shard waits for it to keep an order
+// An authority that has lost data can be wrong about what lies here, so a topic never leaves on its word alone. If its definition does not name
+// this shard, which has not finished leaving, the shard closes the topic and joins it again as a closed one.
 class TopicMoves {
  public:
   // `wake`: something can be delivered there now.
@@ -43,10 +38,6 @@ class TopicMoves {
       : context_(context), consumers_(consumers), definitions_(definitions), changes_(changes), members_(members), wake_(std::move(wake)) {
     definitions_.CompareBy([this](Topic& own, const index::TopicDefinition& of_authority) { return Compare(own, of_authority); });
   }
-  // `tell` hears under which id the authority knows the name of a topic that is here.
-  void OnIdOfAuthority(absl::AnyInvocable<void(const Topic&, uint32_t)> tell) { tell_id_ = std::move(tell); }
-  // A twin's subscriptions are deleted with it. So it leaves only when `hand_over` says that the authority has them.
-  void BeforeTwinLeaves(absl::AnyInvocable<bool(const Topic&)> hand_over) { hand_over_twin_ = std::move(hand_over); }
 
   void Start();
   void Stop();
@@ -93,17 +84,12 @@ class TopicMoves {
   }
   // As AutoCreate::Compare.
   bool Compare(Topic& topic, const index::TopicDefinition& of_authority);
-  // The authority's definition, if it is a twin's or does not name this shard. Null otherwise.
+  // The authority's definition, if it is newer and does not name this shard. Null otherwise.
   const index::TopicDefinition* Differing(const Topic& topic) const;
-  // How soon to look again. Nothing: the topic can go on like any other.
-  std::optional<absl::Duration> Reconcile(Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving);
-  // These three are in merging/twin_topics.cc.
-  static index::TopicDefinition SetLike(const index::TopicDefinition& of_authority, index::TopicDefinition own, absl::Duration usual_retention);
-  static absl::Status TwinProblem(const Topic& topic, const index::TopicDefinition& of_authority);
-  // Gives the topic back to the authority, with a version that is above its twin's.
-  absl::Duration Outrank(const Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving);
+  // Returns how soon to look again.
+  absl::Duration Reconcile(Topic& topic, const index::TopicDefinition& of_authority, Leaving& leaving);
   absl::Duration Join(const Topic& topic, Leaving& leaving);
-  void Leave(Topic& topic, const index::TopicDefinition& of_authority);
+  void Leave(Topic& topic);
   // Whether the log says that the topic has left, and nothing has come since.
   bool HasLeft(const Topic& topic);
   void Watch(const Topic& topic);
@@ -135,10 +121,8 @@ class TopicMoves {
   QueueChanges& changes_;
   GroupMembers& members_;
   absl::AnyInvocable<void(Subscription&)> wake_;
-  absl::AnyInvocable<void(const Topic&, uint32_t)> tell_id_ = [](const Topic&, uint32_t) {};
-  absl::AnyInvocable<bool(const Topic&)> hand_over_twin_ = [](const Topic&) { return true; };
   absl::btree_map<uint32_t, Leaving> leaving_;  // by topic id
-  absl::btree_map<uint32_t, index::TopicDefinition> differing_;  // by the id of the shard's own topic
+  absl::btree_map<uint32_t, index::TopicDefinition> differing_;  // by topic id
   common::Executor::TimerId timer_ = 0;
   bool timers_counted_ = false;                  // HeldMessages::TimersOf() is exact
   absl::btree_map<uint32_t, HeldOfTopic> held_;  // by topic id, when the log was applied up to:

@@ -11,10 +11,10 @@
 #include "services/broker/groups/starts/broadcast_starts.h"
 #include "services/broker/groups/starts/group_start.h"
 #include "services/broker/groups/indexed_groups.h"
+#include "services/broker/groups/progress_match.h"
 #include "services/broker/groups/removed_messages.h"
 #include "services/broker/groups/restored_flights.h"
 #include "services/common/base/errors.h"
-#include "services/common/base/history.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 
@@ -24,10 +24,8 @@ namespace {
 constexpr absl::Duration kQueuesAreAddedWithin = absl::Minutes(1);  // to all subscriptions of a topic
 constexpr absl::Duration kJustCreated = absl::Seconds(5);
 
-// Whether members from before a restore or recovery may still be unknown. Logs before format version 3 do not note its time, so the term must tell as well.
-bool FollowsRestore(const ShardContext& context) {
-  return MayBeJustRestored(context.epoch()) && TimeSinceRestore(context) < context.options.auto_renew_limit;
-}
+// Whether members from before a restore or recovery may still be unknown.
+bool FollowsRestore(const ShardContext& context) { return TimeSinceRestore(context) < context.options.auto_renew_limit; }
 
 GroupQueue::Gaps GapsIn(const Topic& topic) { return topic.definition.retention.latest_of_key ? GroupQueue::Gaps::kPossible : GroupQueue::Gaps::kNone; }
 
@@ -310,7 +308,7 @@ bool Consumers::ContinueAdopted(Subscription& subscription, Queue& queue, int64_
   if (adopted_.empty()) return false;
   const auto adopted = adopted_.find({subscription.group_name(), queue.id, std::string(subscription.client_id()), 0});
   if (adopted == adopted_.end()) return false;
-  if (!IsProgressOf(context_, *subscription.group, adopted->second)) {  // the shard has heard of the group after its claim
+  if (!IsProgressOf(*subscription.group, adopted->second)) {  // the shard has heard of the group after its claim
     first_sequence_ = std::max(first_sequence_, adopted->second.sequence);
     adopted_.erase(adopted);
     return false;
@@ -369,7 +367,7 @@ void Consumers::ExpectMembers(Subscription& subscription) const {
 }
 
 int64_t Consumers::FirstSince(absl::Time time, const Queue& queue) const {
-  return context_.state.index().FindByTime(queue.id, queue.counters, time).value_or(queue.counters.next);
+  return context_.state.index().FindByTime(queue.id, queue.counters, time).value_or(queue.counters.min);
 }
 
 int64_t Consumers::BeginOf(const Group& group, const Queue& queue) const {
@@ -576,7 +574,6 @@ void Consumers::Clear() {
   out_ = 0;
   unread_ = {};
   arrivals_.clear();
-  groups_elsewhere_.clear();
   instances_.Clear();
   orphaned_filters_.Clear();
 }

@@ -95,9 +95,6 @@ class Consumers {
   // Gives a place to a group, or a client of a broadcast group, that has progress on another shard. Null: it needs none.
   Subscription* AddReader(Group& group, Topic& topic, const index::QueueProgress& elsewhere);
 
-  // Groups without a place on this shard that have one on another, as far as TopicReaders has heard.
-  absl::btree_set<std::string>& groups_elsewhere() { return groups_elsewhere_; }
-
   // Where a group without progress begins in the queue.
   int64_t BeginOf(const Group& group, const Queue& queue) const;
   // Messages of this group (this instance) that clients have, or will have in a moment, in all topics: the measure of its bound.
@@ -287,7 +284,6 @@ class Consumers {
   absl::AnyInvocable<index::QueueProgress(SubscribedQueue&)> copy_progress_;
   absl::btree_map<uint32_t, std::vector<int64_t>> arrivals_;  // by topic id: an offset for each queue; none: the oldest
   uint64_t earlier_groups_ = 0;  // the highest Group::number that an earlier leader knew; these groups may have members that have not called yet
-  absl::btree_set<std::string> groups_elsewhere_;
   Unread unread_;
   Lifetime life_{context_.env.shard};
   uint64_t last_id_ = 0;

@@ -6,8 +6,8 @@
 
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/backlog.h"
-#include "services/broker/groups/starts/broadcast_starts.h"
 #include "services/broker/groups/consumers.h"
+#include "services/broker/groups/starts/broadcast_starts.h"
 
 namespace fulmar::broker {
 
@@ -132,7 +132,6 @@ Consumers::Ended Consumers::RemoveGroup(std::string_view group) {
   }
   TakeWaitingOf(group);
   instances_.RemoveGroup(group);
-  groups_elsewhere_.erase(group);
   return ended;
 }
 

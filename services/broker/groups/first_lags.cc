@@ -39,8 +39,7 @@ bool FirstLags::HasNoPlace(const Group& group) const {
   if (group.definition.name == kToolsGroup) return false;
   if (context_.state.subscriptions().HasLive(group.definition)) return false;
   const std::string& name = group.definition.name;
-  return !consumers_.HasPlace(name) && !consumers_.groups_elsewhere().contains(name) &&
-         clients_.MembersOf(name).empty();
+  return !consumers_.HasPlace(name) && clients_.MembersOf(name).empty();
 }
 
 void FirstLags::ForEachOf(const Group& group, Visit visit) {

@@ -36,9 +36,7 @@ const GroupSurvey::Result& GroupSurvey::Get() {
   next_ = {};
   groups_added_ = context_.state.groups_added();
   const auto visit = [this](const std::string& name, const std::unique_ptr<Group>& group) {
-    const bool reads_elsewhere =
-        consumers_.groups_elsewhere().contains(name) || context_.state.subscriptions().HasLive(group->definition);
-    AddToSurvey(*group, consumers_.HasPlace(name) || reads_elsewhere, next_);
+    AddToSurvey(*group, consumers_.HasPlace(name) || context_.state.subscriptions().HasLive(group->definition), next_);
   };
   const auto end = [this] {
     walks_ = false;

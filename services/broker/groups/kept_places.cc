@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "services/broker/groups/consumers.h"
-#include "services/broker/groups/starts/group_start.h"
+#include "services/broker/groups/progress_match.h"
 #include "services/broker/groups/restored_flights.h"
 #include "services/index/deleted.h"
 
@@ -74,7 +74,7 @@ Consumers::Ended Consumers::RenameGroup(const std::string& from, const Group& gr
   Adopted all;
   for (const std::string& of : {name, from}) {
     for (index::QueueProgress& copy : TakeWaitingOf(of)) {
-      if (!IsProgressOf(context_, group, copy)) continue;
+      if (!IsProgressOf(group, copy)) continue;
       copy.group = name;
       copy.group_id = index::IdOf(group.definition);
       index::QueueProgress& newest = all[RowOfCopy(copy)];

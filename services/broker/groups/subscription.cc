@@ -106,17 +106,14 @@ bool Subscription::IsOthersChannel(uint64_t channel, uint64_t client, const Clie
 
 const std::shared_ptr<const HandleSource>& Subscription::HandleSourceIn(const ShardContext& context) {
   const HandleKey& key = *context.state.newest_key();
-  const bool is_dated = context.state.format_version() >= kFormatWithLastingFilters;
-  if (handle_source_ == nullptr || handle_source_->term != context.term || handle_source_->key.id != key.id ||
-      handle_source_->is_dated != is_dated) {
+  if (handle_source_ == nullptr || handle_source_->term != context.term || handle_source_->key.id != key.id) {
     handle_source_ = std::make_shared<const HandleSource>(HandleSource{.shard = context.options.name,
                                                                        .group = group_name(),
                                                                        .topic = topic_name(),
                                                                        .topic_id = topic_id,
                                                                        .term = context.term,
                                                                        .instance = instance_id(),
-                                                                       .key = key,
-                                                                       .is_dated = is_dated});
+                                                                       .key = key});
   }
   return handle_source_;
 }

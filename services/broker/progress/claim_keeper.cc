@@ -49,22 +49,15 @@ void ClaimKeeper::Remind() {
 }
 
 void ClaimKeeper::RemindOf(index::Definitions known, uint64_t reminder) {
-  using Conflicts = absl::StatusOr<std::vector<index::Conflict>>;
-  const auto answered = [this, reminder](const Conflicts& conflicts) {
-    if (conflicts.ok()) return OnReminded(*conflicts, reminder);
-    const absl::Status& error = conflicts.status();
-    if (absl::IsUnimplemented(error) || absl::IsInvalidArgument(error)) return;  // It would never pass.
+  const auto answered = [this, reminder](const absl::Status& status) {
+    if (status.ok()) return OnReminded(reminder);
+    if (absl::IsInvalidArgument(status)) return;  // The reminder would never pass.
     life_.After(kPeriod, [this] { Remind(); });
   };
-  context_.env.definitions.Remind(std::move(known), life_.OnShard<Conflicts>(answered));
+  context_.env.definitions.Remind(std::move(known), life_.OnShard<absl::Status>(answered));
 }
 
-void ClaimKeeper::OnReminded(const std::vector<index::Conflict>& conflicts, uint64_t reminder) {
-  for (const index::Conflict& conflict : conflicts) {
-    const Topic* const topic = context_.state.FindTopic(conflict.topic);
-    if (topic != nullptr && !topic->deleting)
-      context_.AddConflict(conflict.topic, absl::FailedPreconditionError(conflict.why));
-  }
+void ClaimKeeper::OnReminded(uint64_t reminder) {
   reactions_.reminded();
   if (reminder != reminders_) return;
   is_reminded_ = true;
@@ -147,7 +140,6 @@ std::vector<std::string> ClaimKeeper::LoggedShards() const {
 
 // If the log refuses the note, the next answer brings the list again.
 void ClaimKeeper::LogShards() {
-  if (seen_.shards.empty()) return;  // Version 0.2.0 names none.
   std::vector<std::string> others = seen_.shards;
   std::erase(others, context_.options.name);
   if (others == LoggedShards()) return;
@@ -157,14 +149,11 @@ void ClaimKeeper::LogShards() {
 
 // The same holds for these.
 void ClaimKeeper::LogDrains() {
-  index::Drains drains = context_.KnownDrains();
+  index::Drains drains = context_.state.drains();
   index::TakeNewer(seen_.drains, drains);
   if (drains == context_.state.drains()) return;
-  const bool has_record = context_.state.format_version() >= kFormatWithDrains;
-  context_.log->Append(
-      has_record ? log::RecordType::kDrains : log::RecordType::kProgressBatch,
-      has_record ? index::Encode(drains) : EncodeProgressBatch({index::Encode(index::DrainsNote(drains))}),
-      log::Durability::kSync, log::AppendClass::kUser, [](const auto&) {});
+  context_.log->Append(log::RecordType::kDrains, index::Encode(drains), log::Durability::kSync, log::AppendClass::kUser,
+                       [](const auto&) {});
 }
 
 void ClaimKeeper::LogSighting() {
@@ -173,9 +162,7 @@ void ClaimKeeper::LogSighting() {
   sighting.position = {seen_.position};
   sighting.noted_in = context_.term;
   sighting.See({seen_.history, seen_.term});
-  if (seen_.term == Term() || sighting == context_.state.sighting() ||
-      context_.state.format_version() < kFormatWithIdentities)
-    return;
+  if (seen_.leadership == 0 || sighting == context_.state.sighting()) return;
   context_.log->Append(log::RecordType::kSighting, index::Encode(sighting), log::Durability::kSync,
                        log::AppendClass::kUser, [](const auto&) {});
 }

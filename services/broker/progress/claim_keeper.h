@@ -48,7 +48,7 @@ class ClaimKeeper {
  private:
   void Remind();
   void RemindOf(index::Definitions known, uint64_t reminder);
-  void OnReminded(const std::vector<index::Conflict>& conflicts, uint64_t reminder);
+  void OnReminded(uint64_t reminder);
   void Renew();
   std::vector<std::string> LoggedShards() const;
   void LogShards();

@@ -10,19 +10,37 @@
 #include "absl/container/btree_map.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/place_id.h"
+#include "services/broker/groups/progress_match.h"
 #include "services/broker/progress/topic_readers.h"
 #include "services/common/threads/long_work.h"
+#include "services/index/notes/progress_notes.h"
 #include "services/index/progress.h"
 
 namespace fulmar::broker {
 
 // Hands out the answer to a claim place by place, so that a new leader can adopt any number of groups, topics and
 // broadcast clients in short steps. Places of which only the shard's log has progress come too, without copies.
+//
+// Each copy has passed MatchProgress(), and none is the note of a reader on another shard.
 class ClaimedPlaces {
  public:
   using Copies = std::vector<index::QueueProgress>;
   using ByPlace = absl::btree_map<PlaceId, Copies>;
   explicit ClaimedPlaces(Copies claimed) : claimed_(std::move(claimed)) {}
+
+  // Returns at once the places of a group whose progress was read by itself.
+  static ByPlace OfGroup(ShardState& state, const std::string& group, Copies claimed) {
+    ByPlace places;
+    std::erase_if(claimed, index::IsReaderElsewhere);
+    for (index::QueueProgress& copy : claimed) {
+      MatchProgress(state, copy);
+      places[PlaceOf(copy)].push_back(std::move(copy));
+    }
+    const auto& logged = state.logged_progress();
+    for (auto row = logged.lower_bound({group, {}, "", 0}); row != logged.end() && row->first.group == group; ++row)
+      places.try_emplace({group, row->first.queue.topic_id, row->first.instance});
+    return places;
+  }
 
   // Each of the three works until `budget` is spent, and returns whether it is done. This one comes first. It finds the
   // places, also all that `own` has.
@@ -31,13 +49,14 @@ class ClaimedPlaces {
       if (budget.spent()) return false;
       common::CountVisits(2);
       index::QueueProgress& copy = claimed_[sorted_];
-      UseOwnName(context.state, copy);
+      const bool is_progress = !index::IsReaderElsewhere(copy);
+      MatchProgress(context.state, copy);
       // The copies of a group's place follow each other, and IsNews() says the same of them all.
       if (sorted_ == 0 || !IsOfSamePlace(claimed_[sorted_ - 1], copy)) {
-        if (TopicReaders::IsNews(context.state, copy)) for_readers_.push_back(copy);
+        if (TopicReaders::IsNews(context.state, copy) && !(is_progress && copy.deleted)) for_readers_.push_back(copy);
         last_ = &places_.try_emplace(places_.end(), PlaceOf(copy))->second;
       }
-      last_->push_back(sorted_);
+      if (is_progress) last_->push_back(sorted_);
     }
     const auto add_logged = [this](const ShardState::ProgressId& id, const auto&) {
       if (std::tie(id.group, id.queue.topic_id, id.instance) ==
@@ -82,12 +101,6 @@ class ClaimedPlaces {
     for (const size_t at : place->second) copies.push_back(std::move(claimed_[at]));
     adopt(place->first, std::move(copies));
     return places_.erase(place);
-  }
-  // The service may have deleted or renamed the group while this shard was away. Its place must not begin anew.
-  static void UseOwnName(ShardState& state, index::QueueProgress& copy) {
-    const Group* const group = copy.group_id == 0 ? nullptr : state.FindStoredGroup(copy.group_id);
-    if (group != nullptr && group->definition.name != copy.group && state.FindStoredGroup(copy.group) == nullptr)
-      copy.group = group->definition.name;
   }
   static bool IsOfSamePlace(const index::QueueProgress& one, const index::QueueProgress& other) {
     return one.topic_id == other.topic_id && one.group == other.group && one.instance == other.instance &&

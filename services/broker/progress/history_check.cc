@@ -1,12 +1,13 @@
 #include "services/broker/progress/history_check.h"
 
 #include <algorithm>
+#include <functional>
 #include <string>
 
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/dismissals.h"
 #include "services/broker/groups/fallbacks.h"
-#include "services/broker/groups/starts/group_start.h"
+#include "services/broker/groups/progress_match.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/history.h"
 #include "services/common/base/status.h"
@@ -26,16 +27,10 @@ constexpr uint64_t kSequencesAhead = uint64_t{1} << 32;
 
 ShardState::ProgressId MarkId() { return {index::kUncheckedGroup, {0, 0}, "", 0}; }
 
-// A restored service may give a name to another group than this log does. The log's copies of that name are not its.
-bool IsOfNamesake(ShardContext& context, const index::QueueProgress& copy) {
-  const Group* const group = context.state.FindStoredGroup(copy.group);
-  return group != nullptr && !IsProgressOf(context, *group, copy);
-}
-
-bool LogHasNewerCopy(ShardContext& context, const index::QueueProgress& copy) {
-  const auto& rows = context.state.logged_progress();
-  const auto logged = rows.find({copy.group, {copy.topic_id, copy.queue}, copy.instance, 0});
-  return logged != rows.end() && logged->second.sequence > copy.sequence && !IsOfNamesake(context, copy);
+// `copy` has passed MatchProgress().
+bool LogHasNewerCopy(const ShardState& state, const index::QueueProgress& copy) {
+  const auto logged = state.logged_progress().find({copy.group, {copy.topic_id, copy.queue}, copy.instance, 0});
+  return !copy.deleted && logged != state.logged_progress().end() && logged->second.sequence > copy.sequence;
 }
 
 // The offsets from `end` on will be those of other messages.
@@ -219,7 +214,9 @@ absl::StatusOr<HistoryCheck::Progress> HistoryCheck::Corrections(Pass& pass, Pro
                                                                  std::optional<LogPosition> limit, LogPosition reach) {
   Progress corrections;
   for (const index::QueueProgress& copy : index::MergeChanges(std::move(claimed))) {
-    if (LogHasNewerCopy(context_, copy)) continue;
+    index::QueueProgress matched = copy;  // The correction goes to the row that the service has.
+    MatchProgress(context_.state, matched);
+    if (LogHasNewerCopy(context_.state, matched)) continue;
     FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(pass, {copy.topic_id, copy.queue}, limit));
     index::QueueProgress cut = copy;
     ForgetFrom(end, cut);
@@ -275,7 +272,8 @@ void HistoryCheck::WriteBack(std::unique_ptr<Pass> pass) {
     if (context_.term != term) return;
     if (!written.ok()) return std::move(pass->done)(written);
     // In case that the offset service is restored next. Nothing waits for this copy.
-    std::erase_if(piece, [this](const index::QueueProgress& copy) { return IsOfNamesake(context_, copy); });
+    for (index::QueueProgress& copy : piece) MatchProgress(context_.state, copy);
+    std::erase_if(piece, std::mem_fn(&index::QueueProgress::deleted));
     if (!piece.empty()) Append(piece, log::AppendClass::kUser, [](const absl::Status&) {});
     WriteBack(std::move(pass));
   };
@@ -285,11 +283,8 @@ void HistoryCheck::WriteBack(std::unique_ptr<Pass> pass) {
 
 // After the corrections, because it says that they were made.
 void HistoryCheck::WriteLineage(std::unique_ptr<Pass> pass) {
-  // A service of an earlier version takes only the removal, and is then left without an outdated lineage.
-  index::QueueProgress removal = index::EmptyLineage();
-  removal.deleted = true;
-  removal.sequence = pass->lineage.sequence = pass->lineage_at_service + 1;
-  Progress entries{removal, pass->lineage};
+  pass->lineage.sequence = pass->lineage_at_service + 1;
+  Progress entries{pass->lineage};
   auto next = [this, term = context_.term, entries, pass = std::move(pass)](const absl::Status& written) mutable {
     if (context_.term != term) return;
     // Groups must go on while the service's disk is full.

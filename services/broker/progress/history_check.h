@@ -60,7 +60,7 @@ class HistoryCheck {
   bool HasShortened() const { return shortened_; }
   bool TakeShortened() { return std::exchange(shortened_, false); }
 
-  // The mark has the form of logged progress, which earlier versions pass over.
+  // The mark has the form of logged progress.
   static bool IsMark(const ShardState::ProgressId& id);
 
  private:

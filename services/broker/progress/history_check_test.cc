@@ -27,6 +27,8 @@ class HistoryCheckTest : public testing::Test {
     ASSERT_TRUE(world.Send("t", {"kept"}).ok());
     ASSERT_EQ(world.Drain("t", "g").size(), 1u);
     ASSERT_TRUE(log::CopyLog(world.files, world.options.log.dir, "/backup").ok());
+    ASSERT_NO_FATAL_FAILURE(CopyFolder(original_dir, "/snapshot"));
+    ASSERT_NO_FATAL_FAILURE(CopyFolder(original_dir + "/segments", "/snapshot/segments"));
     ASSERT_TRUE(world.Send("t", {"lost-1", "lost-2"}).ok());
     ASSERT_EQ(world.Drain("t", "g").size(), 2u);
     ASSERT_TRUE(world.Send("t", {"lost-3"}).ok());
@@ -35,6 +37,14 @@ class HistoryCheckTest : public testing::Test {
     world.options.log.dir = "/restored";
     world.kv = std::make_unique<index::MemKv>();
     ASSERT_TRUE(log::RestoreLog(world.files, "/backup", world.options.log.dir, 1).ok());
+  }
+  // It leaves subfolders out.
+  void CopyFolder(const std::string& from, const std::string& to) {
+    ASSERT_TRUE(world.files.MakeDirs(to).ok());
+    for (const std::string& name : world.files.List(from).value()) {
+      const absl::StatusOr<std::string> bytes = common::ReadWholeFile(world.files, from + "/" + name);
+      ASSERT_TRUE(!bytes.ok() || common::ReplaceFile(world.files, to + "/" + name, *bytes).ok());
+    }
   }
   void SendNew() { ASSERT_TRUE(world.Send("t", {"a", "b", "c", "d"}).ok()); }
   void ExpectNewOnes() { EXPECT_THAT(world.Drain("t", "g"), ElementsAre("a", "b", "c", "d")); }
@@ -73,13 +83,16 @@ TEST_F(HistoryCheckTest, ARestoredShardTakesNoSendUntilItKnowsWhatBecameOfItsNam
   ExpectNewOnes();
 }
 
-// In such a cluster, a restored shard takes sends at once.
-class UnfinalisedHistoryCheckTest : public HistoryCheckTest {
+// The snapshot of a volume does not tell the shard that its log was shortened, so it takes sends at once.
+class SnapshotHistoryCheckTest : public HistoryCheckTest {
  protected:
-  UnfinalisedHistoryCheckTest() { world.definitions.format_version = kFormatWithSubscriptions; }
+  void SetUp() override {
+    HistoryCheckTest::SetUp();
+    world.options.log.dir = "/snapshot";
+  }
 };
 
-TEST_F(UnfinalisedHistoryCheckTest, SendsGoOnWithoutTheOffsetServiceAndItsProgressIsCutOnce) {
+TEST_F(SnapshotHistoryCheckTest, SendsGoOnWithoutTheOffsetServiceAndItsProgressIsCutOnce) {
   world.progress.away = true;
   for (const char* const body : {"a", "b", "c", "d"}) {
     world.Start(/*wait=*/false);
@@ -137,7 +150,7 @@ TEST_F(HistoryCheckTest, ProgressOfAnotherCopyIsCutWhereTheCopiesParted) {
   EXPECT_THAT(world.Drain("t", "g"), testing::IsEmpty());
 }
 
-TEST_F(UnfinalisedHistoryCheckTest, AGroupWhoseProgressMustBeCutIsNotServedBeforeTheCheck) {
+TEST_F(SnapshotHistoryCheckTest, AGroupWhoseProgressMustBeCutIsNotServedBeforeTheCheck) {
   world.progress.claim_takes = absl::Seconds(3);
   world.Start(/*wait=*/false);
   SendNew();

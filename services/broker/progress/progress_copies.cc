@@ -14,11 +14,9 @@ constexpr absl::Duration kRefreshCopies = absl::Minutes(1), kCopyAgain = absl::S
 
 }  // namespace
 
-bool ProgressCopies::StaysInLog(const ShardContext& context, const Subscription& subscription) {
-  // A stored subscription names no clients, and the offset service stores none for a topic that it does not know.
-  return subscription.topic->definition.retention.unconsumed > absl::ZeroDuration() ||
-         subscription.instance != nullptr || context.state.format_version() < kFormatWithSubscriptions ||
-         context.conflicts.contains(subscription.topic_name());
+bool ProgressCopies::StaysInLog(const Subscription& subscription) {
+  // A stored subscription names no clients.
+  return subscription.topic->definition.retention.unconsumed > absl::ZeroDuration() || subscription.instance != nullptr;
 }
 
 bool ProgressCopies::IsOfForgottenClient(const ShardState& state, const ShardState::ProgressId& id) {
@@ -30,18 +28,18 @@ bool ProgressCopies::IsOfForgottenClient(const ShardState& state, const ShardSta
 void ProgressCopies::Start() {
   AddPeriodically();
   consumers_.ForEachInSlices(life_.Bind([this](const Subscription& subscription) {
-    if (StaysInLog(context_, subscription)) Add(subscription);
+    if (StaysInLog(subscription)) Add(subscription);
   }));
 }
 
 void ProgressCopies::OnFirstWrite(const SubscribedQueue& queue) {
-  if (StaysInLog(context_, queue.subscription)) Add(queue);
+  if (StaysInLog(queue.subscription)) Add(queue);
 }
 
 void ProgressCopies::OnTopics(const std::vector<std::string>& names) {
   consumers_.ForEachOfTopicsInSlices(names, life_.Bind([this](const Subscription& subscription) {
     common::CountVisits(subscription.queues().size());
-    if (StaysInLog(context_, subscription)) Add(subscription);
+    if (StaysInLog(subscription)) Add(subscription);
   }));
 }
 
@@ -71,7 +69,7 @@ void ProgressCopies::AddPeriodically() {
   life_.After(all ? context_.options.progress_copy_interval : kRefreshCopies, [this, all] {
     AddPeriodically();
     consumers_.ForEachInSlices(life_.Bind([this, all](const Subscription& subscription) {
-      if (all || StaysInLog(context_, subscription)) Add(subscription);
+      if (all || StaysInLog(subscription)) Add(subscription);
     }));
   });
 }

@@ -33,7 +33,7 @@ class ProgressCopies {
   void OnClientsForgotten(std::vector<EndedPlace> deleted);
 
   // Whether the log keeps its copy although the offset service has it too.
-  static bool StaysInLog(const ShardContext& context, const Subscription& subscription);
+  static bool StaysInLog(const Subscription& subscription);
   static bool IsOfForgottenClient(const ShardState& state, const ShardState::ProgressId& id);
 
  private:

@@ -175,27 +175,22 @@ void ProgressFlusher::SaveWhole(SubscribedQueue& queue, index::QueueProgress& en
 void ProgressFlusher::SaveMembers(SubscribedQueue& queue, index::QueueProgress& entry) const {
   if (audits_are_on) queue.Audit();
   CheckBalance(context_, queue);
-  if (context_.state.format_version() >= kFormatWithSubscriptions) {
-    entry.counts = queue.progress.counts();
-    const std::optional<Basis>& basis = queue.basis.get();
-    entry.generation = basis ? basis->generation : context_.state.subscriptions().GenerationOf(queue.subscription.group->definition, queue.queue.id.topic_id);
-    if (basis) entry.start = basis->start;
-    entry.had_consumer = queue.number == 0 && queue.subscription.activity.had_consumer();
-    queue.skipped.ForgetBelow(queue.queue.counters.min);
-    entry.skipped = queue.skipped.Encode();
-  }
-  if (context_.state.format_version() >= kFormatWithUndelete) entry.group_id = index::IdOf(queue.subscription.group->definition);
+  entry.counts = queue.progress.counts();
+  const std::optional<Basis>& basis = queue.basis.get();
+  entry.generation = basis ? basis->generation : context_.state.subscriptions().GenerationOf(queue.subscription.group->definition, queue.queue.id.topic_id);
+  if (basis) entry.start = basis->start;
+  entry.had_consumer = queue.number == 0 && queue.subscription.activity.had_consumer();
+  queue.skipped.ForgetBelow(queue.queue.counters.min);
+  entry.skipped = queue.skipped.Encode();
+  entry.group_id = index::IdOf(queue.subscription.group->definition);
   queue.fallbacks.SaveTo(entry);
   queue.dismissals.SaveTo(entry);
   queue.reset_mark.SaveTo(entry, context_.term, context_.serials);
   Takers& takers = queue.subscription.takers;
   if (queue.queue.id.queue != 0) return;
-  if (entry.counts && queue.subscription.succession != nullptr) entry.standing = queue.subscription.succession->standing();
-  if (entry.counts) entry.without_session = takers.WishesHere(Takers::kUntilRevoked);
-  // A single filter matters to the next leader if a member with another one is the first to come.
-  const Subscription& of = queue.subscription;
-  const bool is_only_here = !entry.counts && of.instance == nullptr && !of.topic_name().starts_with(index::kRetryPrefix);
-  if (takers.heard() <= 1 && !is_only_here) return;
+  if (queue.subscription.succession != nullptr) entry.standing = queue.subscription.succession->standing();
+  entry.without_session = takers.WishesHere(Takers::kUntilRevoked);
+  if (takers.heard() <= 1) return;
   for (index::MemberWish& wish : takers.WishesHere()) entry.members.push_back(std::move(wish));
 }
 

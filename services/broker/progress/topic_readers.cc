@@ -11,9 +11,6 @@ namespace fulmar::broker {
 namespace {
 
 constexpr absl::Duration kAskForReadersAgain = absl::Seconds(1);
-// In each period, the shard looks at so many groups, and asks the offset service about so many of them.
-constexpr absl::Duration kGroupsPeriod = absl::Seconds(2);
-constexpr int kGroupsSeen = 1000, kGroupsAsked = 20;
 
 bool WaitsForReaders(const Topic& topic) {
   return topic.definition.retention.unconsumed > absl::ZeroDuration() && !topic.left && !topic.deleting;
@@ -40,36 +37,6 @@ void TopicReaders::Start(const Claimed& claimed) {
       consumers_.Arrives(*topic, Consumers::Since::kOldest);
   }
   Take(claimed, Current());
-  LookAtGroups();
-}
-
-void TopicReaders::LookAtGroups() {
-  if (context_.state.format_version() >= kFormatWithSubscriptions) return consumers_.groups_elsewhere().clear();
-  life_.After(kGroupsPeriod, [this] { LookAtGroups(); });
-  const auto& groups = context_.state.groups();
-  auto it = groups.upper_bound(last_group_);
-  for (int seen = 0, asked = 0; it != groups.end() && seen < kGroupsSeen && asked < kGroupsAsked; ++it, ++seen) {
-    last_group_ = it->first;
-    if (it->second->definition.mode == index::ConsumeMode::kBroadcast || consumers_.HasPlace(it->first)) continue;
-    AskAbout(it->second->definition);
-    ++asked;
-  }
-  if (it == groups.end()) last_group_.clear();
-}
-
-// Offset services of earlier versions refuse the question.
-void TopicReaders::AskAbout(const index::GroupDefinition& group) {
-  auto take = [this, name = group.name, created = group.created](const absl::StatusOr<bool>& nowhere_else) {
-    const Group* const still = context_.state.FindGroup(name);
-    if (!nowhere_else.ok() || still == nullptr || still->definition.created != created) return;
-    if (*nowhere_else) {
-      consumers_.groups_elsewhere().erase(name);
-    } else if (consumers_.groups_elsewhere().insert(name).second && !known_.empty()) {
-      AskAfter(kAskForReadersAgain);  // its topics may be here, too
-    }
-  };
-  context_.env.progress.HasCaughtUp(context_.options.name, /*topic_id=*/0, group.name, "",
-                                    life_.OnShard<absl::StatusOr<bool>>(std::move(take)));
 }
 
 void TopicReaders::OnTopics(const std::vector<std::string>& names) {

@@ -15,8 +15,8 @@ namespace fulmar::broker {
 
 // In topics that are on several shards or keep unconsumed messages, gives a place to the groups and broadcast clients
 // that have read them only on other shards, or on a lost log of this one. The answer to a claim names these groups, so
-// the leader reads it again when such a topic arrives or changes, and when a group without a place here turns out to
-// read elsewhere. Borrows: everything given. Threads: the shard's. Leader only.
+// the leader reads it again when such a topic arrives or changes.
+// Borrows: everything given. Threads: the shard's. Leader only.
 class TopicReaders {
  public:
   using Claimed = std::vector<index::QueueProgress>;
@@ -35,9 +35,6 @@ class TopicReaders {
   using Versions = absl::btree_map<uint32_t, uint64_t>;  // of definitions, by topic id
   Versions Current() const;
   bool HasAskedFor(const Topic& topic) const;  // in its current definition
-  // Every few seconds: asks whether groups without a place here have one on another shard.
-  void LookAtGroups();
-  void AskAbout(const index::GroupDefinition& group);
   void AskAfter(absl::Duration pause);
   void Ask();
   void Take(const Claimed& claimed, Versions asked_for);
@@ -49,7 +46,6 @@ class TopicReaders {
   ProgressFlusher& flusher_;
   Versions known_;
   bool asking_ = false;
-  std::string last_group_;  // that LookAtGroups() has seen
   Lifetime life_{context_.env.shard};
 };
 

@@ -91,6 +91,7 @@ bool ReadsForOwner(const Subscription& reader) {
 }
 
 absl::Duration LongestWait(const ShardContext& context, const Topic& topic) {
+  if (topic.is_set_aside()) return absl::InfiniteDuration();
   const auto unless_unset = [](absl::Duration time, absl::Duration otherwise) {
     return time > absl::ZeroDuration() ? time : otherwise;
   };

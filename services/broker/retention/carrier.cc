@@ -53,7 +53,7 @@ void Carrier::Step(const absl::Status& last) {
 
 absl::StatusOr<int64_t> Carrier::FirstToStay(const Queue& queue, int64_t kept) {
   if (task_.doomed.value == 0) return queue.counters.min;
-  const index::QueueIndex& index = context_.state.index();
+  const QueueEntries& index = context_.state.index();
   FULMAR_ASSIGN_OR_RETURN(const int64_t doomed,
                           index.FindByPosition(queue.id, queue.counters, std::min(task_.doomed, task_.end)));
   FULMAR_ASSIGN_OR_RETURN(const int64_t longer, topics_.KeptLongerFrom(queue.id));

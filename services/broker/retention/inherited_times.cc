@@ -41,6 +41,7 @@ std::string_view InheritsFrom(const Topic& topic) {
 }
 
 absl::Duration UnconsumedTime(ShardContext& context, Consumers& consumers, const Topic& topic) {
+  if (topic.is_set_aside()) return index::kMaxRetention;
   absl::Duration time = topic.definition.retention.unconsumed;
   // What is deleted has no places, but may come back.
   for (const Topic* const source : SourcesOfRetries(context, topic))

@@ -12,7 +12,7 @@
 //
 // Dead letters outlive topics and groups, which may be deleted while this shard is away. So as soon as a group has dead
 // letters, the leader *notes* the time of each of its topics in the log. A note only grows, and counts only when the
-// group no longer reads that topic here. It is a row of logged progress in topic 0, which earlier versions pass over.
+// group no longer reads that topic here. It is a row of logged progress in topic 0.
 //
 // Threads: the shard's. Leader only.
 namespace fulmar::broker {

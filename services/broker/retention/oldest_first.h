@@ -19,7 +19,7 @@ namespace fulmar::broker {
 // applied meanwhile.
 class OldestFirst {
  public:
-  explicit OldestFirst(const index::QueueIndex& index) : index_(index) {}
+  explicit OldestFirst(const QueueEntries& index) : index_(index) {}
 
   // Messages of `queue` with offsets in [from, end). Those of a lower rank come before all others.
   absl::Status Add(const Queue& queue, int64_t from, int64_t end, int64_t rank = 0);
@@ -40,7 +40,7 @@ class OldestFirst {
   // Puts the lane's next message among the others.
   absl::Status Offer(size_t lane);
 
-  const index::QueueIndex& index_;
+  const QueueEntries& index_;
   std::vector<Lane> lanes_;
   using First = std::tuple<int64_t /*rank*/, LogPosition, size_t /*lane*/>;
   std::priority_queue<First, std::vector<First>, std::greater<>> first_;

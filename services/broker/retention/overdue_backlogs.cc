@@ -88,7 +88,7 @@ void OverdueBacklogs::LookAtQueues(uint32_t topic_id, AwaitedMessages awaited) {
 
 absl::Status OverdueBacklogs::LookAtQueue(const Topic& topic, size_t number, const AwaitedMessages& awaited) {
   Queue& queue = *topic.queues[number];
-  const index::QueueIndex& index = context_.state.index();
+  const QueueEntries& index = context_.state.index();
   common::CountVisits(1);
   FULMAR_ASSIGN_OR_RETURN(const int64_t first, awaited.FirstIn(context_, topic, number));
   std::vector<index::QueueEntry> oldest;

@@ -117,7 +117,7 @@ void Retention::Decide(bool topics_have_limits, LogPosition doomed) {
   }
   if (plan_.end > context_.log->Stats().begin) return FollowPlan();
   // Purged topics share their segments with others, so only cleaning frees their space.
-  if (topics_have_limits || overdue_.awaits_doomed() || (needs_room && context_.state.format_version() >= kFormatWithUndelete)) {
+  if (topics_have_limits || overdue_.awaits_doomed() || needs_room) {
     cleaning_ = true;
     return survey_.Refresh([this] {
       cleaning_ = false;
@@ -329,7 +329,7 @@ void Retention::AppendSnapshots(LogPosition end) {
     }
     // A copy behind the record of a deletion would belong to the next group of that name.
     const bool is_ending = subscription->group->deleting || subscription->topic->deleting;
-    if (ProgressCopies::StaysInLog(context_, *subscription) && !is_ending) return false;
+    if (ProgressCopies::StaysInLog(*subscription) && !is_ending) return false;
     return subscription->queues().At(id.queue.queue).writes.ServiceHas(sequence);
   };
   auto records = context_.state.SnapshotsBelow(end, snapshots_from_, {newest_topic, newest_group, is_stored});

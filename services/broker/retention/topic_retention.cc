@@ -72,7 +72,7 @@ void TopicRetention::Check() {
   };
   const auto begin = [this, found, check] {
     some_keep_longer_ = found->keep_longer;
-    if (found->keeps_unconsumed.empty() || context_.state.format_version() < kFormatWithSubscriptions) return check();
+    if (found->keeps_unconsumed.empty()) return check();
     AskService(found->keeps_unconsumed, check);
   };
   Slices::Walk(context_, life_.watch(), common::Work::kRetention, context_.state.topics(), list, begin);
@@ -211,7 +211,7 @@ absl::StatusOr<int64_t> TopicRetention::UnconsumedFrom(const Topic& topic, size_
 
 absl::StatusOr<bool> TopicRetention::Find(const Topic& topic, const Cursors& cursors, Removals::Cuts& cuts) {
   const index::Retention& limits = topic.definition.retention;
-  const index::QueueIndex& index = context_.state.index();
+  const QueueEntries& index = context_.state.index();
   OldestFirst oldest(index);
   uint64_t messages = 0, bytes = 0;
   size_t budget = kSizedAtOnce;

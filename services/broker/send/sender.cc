@@ -427,7 +427,7 @@ void Sender::Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t du
   held.kind = kind;
   held.due_ms = std::max<int64_t>(due_ms, 0);
   held.message = record;
-  held.dated = context.state.format_version() >= kFormatWithLastingFilters;
+  held.dated = true;
   context.log->Append(log::RecordType::kHeldMessage, EncodeHeldMessage(held), log::Durability::kSync, log::AppendClass::kUser,
                        [&context, id_at_zero = IdOfHeld(held, {}), done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
                          if (!place.ok()) return std::move(done)(ClientError(context, place.status()));

@@ -267,15 +267,13 @@ void DeadLetterRetries::Mark(const LettersOf& letters, std::vector<LetterPlace> 
   WithMarks(letters,
             [this, letters, places = std::move(places), as, done = std::move(done)](const absl::Status& made) mutable {
               if (!made.ok()) return std::move(done)(made);
-              // A leader of an earlier version would not cut the dismissals where a restored queue ends.
-              const bool lasts = as == As::kDismissed && context_.state.format_version() >= kFormatWithLastingFilters;
               for (const LetterPlace& place : places) {
                 SubscribedQueue* const marks = MarksOf(letters, place.queue);
                 if (marks == nullptr || place.offset < 0 || place.offset >= marks->queue.counters.next) {
                   return std::move(done)(errors::MessageNotFound(
                       absl::StrCat("group '", letters.group, "' has no dead letter ", place.offset, " here")));
                 }
-                if (marks->progress.MarkDone(place.offset) && lasts) marks->dismissals.Add(place.offset);
+                if (marks->progress.MarkDone(place.offset) && as == As::kDismissed) marks->dismissals.Add(place.offset);
                 changes_.Changed(*marks);
               }
               progress_.WhenKept(std::move(done));

@@ -63,7 +63,7 @@ absl::StatusOr<std::string> TopicOfCopy(ShardContext& context, const FailedCopy&
 
 absl::StatusOr<FailedMessages::Place> FailedMessages::FindIn(const Topic* topic, LogPosition position) const {
   if (topic == nullptr) return absl::NotFoundError("");
-  const index::QueueIndex& index = context_.state.index();
+  const QueueEntries& index = context_.state.index();
   for (const Queue* const queue : topic->queues) {
     FULMAR_ASSIGN_OR_RETURN(const int64_t offset, index.FindByPosition(queue->id, queue->counters, position));
     FULMAR_ASSIGN_OR_RETURN(const auto entries, index.Read(queue->id, offset, queue->counters.next, 1));

@@ -16,6 +16,7 @@ fulmar_library(fulmar_broker_state HOT
     new_record.cc
     channels/pending_channels.cc
     queue_bytes.cc
+    queue_entries.cc
     recall_handle.cc
     receipt_handle.cc
     records.cc

@@ -30,7 +30,6 @@ struct HandleSource {
   Term term;
   uint64_t instance = 0;
   HandleKey key;
-  bool is_dated = false;  // every server of the cluster reads handles with store times
 };
 
 // Messages of one queue and attempt. Offset and serial grow by one from each to the next.

@@ -77,8 +77,6 @@ class IndexRowsTest : public ::testing::Test {
 };
 
 TEST_F(IndexRowsTest, TwentyFiveMessagesCostLessThanOneRow) {
-  state_.RaiseIndexFormat(index::kIndexFormatWithRuns);
-
   ApplyMessages();
 
   EXPECT_LT(kv_.rows, kMessages / 25);
@@ -86,7 +84,6 @@ TEST_F(IndexRowsTest, TwentyFiveMessagesCostLessThanOneRow) {
 }
 
 TEST_F(IndexRowsTest, FifteenMessagesWithMessageGroupsCostLessThanOneRowAlsoToRemove) {
-  state_.RaiseIndexFormat(index::kIndexFormatWithBlocks);
   const size_t messages = 4 * index::GroupIndex::kBlockOffsets;
   for (size_t i = 0; i < messages; ++i) {
     Add(log::RecordType::kMessage, Message(static_cast<int32_t>(i % 4), static_cast<int64_t>(i / 4), 1 + i % 1000));
@@ -99,16 +96,7 @@ TEST_F(IndexRowsTest, FifteenMessagesWithMessageGroupsCostLessThanOneRowAlsoToRe
   EXPECT_LT(kv_.rows, messages / 15);
 }
 
-TEST_F(IndexRowsTest, TheFirstFormatKeepsARowForEachMessage) {
-  ApplyMessages();
-
-  size_t rows = 0;
-  for (const auto& [key, value] : kv_.Contents()) rows += index::DecodeQueueEntry(key, value).ok() ? 1 : 0;
-  EXPECT_EQ(rows, kMessages);
-}
-
 TEST_F(IndexRowsTest, OneEntryRemovesAndCarriesMessagesOfOneRun) {
-  state_.RaiseIndexFormat(index::kIndexFormatWithRuns);
   for (int64_t offset = 0; offset < 8; ++offset) Add(log::RecordType::kMessage, Message(0, offset));
   const LogPosition carried = records_[4].position, second_entry = end_;
   EndEntry();
@@ -124,7 +112,6 @@ TEST_F(IndexRowsTest, OneEntryRemovesAndCarriesMessagesOfOneRun) {
 }
 
 TEST_F(IndexRowsTest, RetentionLeavesNoRowWhenItsStepsEndInsideRuns) {
-  state_.RaiseIndexFormat(index::kIndexFormatWithRuns);
   for (int64_t offset = 0; offset < 5000; ++offset) {
     Add(log::RecordType::kMessage, Message(0, offset, /*group=*/7));
     if (records_.size() == 100) EndEntry();
@@ -133,7 +120,93 @@ TEST_F(IndexRowsTest, RetentionLeavesNoRowWhenItsStepsEndInsideRuns) {
   TrimTo(end_);
 
   EXPECT_TRUE(Offsets().empty());
-  EXPECT_TRUE(state_.index().QueuesWithGroups().empty());
+  EXPECT_TRUE(index::QueueIndex(kv_).QueuesWithGroups().empty());
+}
+
+// A queue with the offsets 0 to 39, stored a second apart in rows of ten, of which the index loses some silently.
+class LostRowsTest : public IndexRowsTest {
+ protected:
+  static absl::Time StoreTimeOf(int64_t offset) { return absl::FromUnixSeconds(2'000'000'000 + offset); }
+  void Define(absl::Time changed) {
+    topic_.version = static_cast<uint64_t>(absl::ToUnixMicros(changed));
+    Add(log::RecordType::kTopicCopy, EncodeTopicCopy(topic_));
+    EndEntry();
+  }
+  void SetUp() override {
+    Define(topic_.created);
+    for (int64_t offset = 0; offset < 40; ++offset) {
+      const int64_t ms = absl::ToUnixMillis(StoreTimeOf(offset));
+      Add(log::RecordType::kMessage, EncodeMessageRecord({.topic_id = 1, .offset = offset, .store_time_ms = ms}));
+      if (records_.size() == 10) EndEntry();
+    }
+  }
+  void Lose(int64_t from, int64_t to) {
+    index::KvBatch batch;
+    index::QueueIndex::Trim(batch, {1, 0}, from, to);
+    kv_.Write(batch);
+  }
+  absl::Status ReadAll(const ShardState& state) { return state.index().Read({1, 0}, 0, INT64_MAX, 100).status(); }
+
+  index::TopicDefinition topic_{.name = "t", .topic_id = 1, .queues = 1, .created = StoreTimeOf(-100)};
+};
+
+class LostRangeTest : public LostRowsTest, public ::testing::WithParamInterface<std::pair<int64_t, int64_t>> {
+ protected:
+  void SetUp() override {
+    LostRowsTest::SetUp();
+    Lose(GetParam().first, GetParam().second);
+  }
+};
+INSTANTIATE_TEST_SUITE_P(, LostRangeTest,
+                         ::testing::Values(std::pair(0, 10), std::pair(10, 30), std::pair(30, 40), std::pair(0, 40)));
+
+TEST_P(LostRangeTest, AReadOverItIsDamage) {
+  EXPECT_TRUE(absl::IsDataLoss(ReadAll(state_)));
+  EXPECT_TRUE(absl::IsDataLoss(state_.damage()));
+}
+
+TEST_P(LostRangeTest, AReadOfOneEntryDoesNotTakeTheNextOneInstead) {
+  EXPECT_TRUE(absl::IsDataLoss(state_.index().Read({1, 0}, GetParam().first, 40, 1).status()));
+}
+
+TEST_P(LostRangeTest, ASearchDoesNotPassOverIt) {
+  const auto found = state_.index().FindByTime({1, 0}, {.next = 40, .min = 0}, StoreTimeOf(GetParam().first + 5));
+
+  EXPECT_TRUE(absl::IsDataLoss(found.status()));
+}
+
+TEST_P(LostRangeTest, TheRetentionDoesNotTakeItsMessagesForRemovedOnes) {
+  ShardState::TrimPlace at;
+  const auto before = index::QueueIndex(kv_).Read({1, 0}, 0, GetParam().first, 100).value();
+
+  const auto trimmed = state_.Trim({before.empty() ? 1 : before.back().position.value + 1}, at, 10, [](Queue&) {});
+
+  EXPECT_TRUE(absl::IsDataLoss(trimmed.status()));
+  EXPECT_EQ(state_.FindQueue({1, 0})->counters.min, 0);
+}
+
+TEST_F(LostRowsTest, AChangeOfTheTopicBeforeItsOldestMessageExcusesNothing) {
+  Define(StoreTimeOf(-50));
+  Lose(10, 20);
+
+  EXPECT_TRUE(absl::IsDataLoss(ReadAll(state_)));
+}
+
+TEST_F(LostRowsTest, WhatCompactionHasRemovedIsNoDamageAlsoAfterItIsTurnedOff) {
+  topic_.retention.latest_of_key = true;
+  Define(StoreTimeOf(-50));
+  Add(log::RecordType::kMessagesRemoved, EncodeMessagesRemoved({{1, 0}, {{.offset = 0}, {.offset = 17}}}));
+  EndEntry();
+  ShardState compacted(kv_), no_longer(kv_);
+  ASSERT_TRUE(compacted.Load().ok());
+  EXPECT_EQ(ReadAll(compacted), absl::OkStatus());
+
+  topic_.retention.latest_of_key = false;
+  Define(StoreTimeOf(50));
+  ASSERT_TRUE(no_longer.Load().ok());
+
+  EXPECT_EQ(ReadAll(state_), absl::OkStatus());
+  EXPECT_EQ(ReadAll(no_longer), absl::OkStatus());
 }
 
 // What the leader remembers of one group would otherwise count for another.

@@ -6,7 +6,7 @@
 namespace fulmar::broker {
 
 // A field of a record's system properties. It tells a classic send or send-back that a gateway has passed on from all
-// others of its host, and stays the same when the gateway repeats it. Clients and earlier programs skip it.
+// others of its host, and stays the same when the gateway repeats it. Clients skip it.
 inline constexpr uint32_t kPassedCallField = 1002;
 
 }  // namespace fulmar::broker

@@ -7,7 +7,7 @@
 
 namespace fulmar::broker {
 
-absl::Status QueueBytes::Count(const index::QueueIndex& index, const Queue& queue, size_t& budget) {
+absl::Status QueueBytes::Count(const QueueEntries& index, const Queue& queue, size_t& budget) {
   constexpr size_t kReadAtOnce = 1024;
   if (end_ < queue.counters.min || end_ > queue.counters.next || compactions_ != queue.compactions) *this = {};
   compactions_ = queue.compactions;
@@ -38,7 +38,7 @@ void QueueBytes::CountTo(int64_t end) {
   end_ = end;
 }
 
-absl::StatusOr<uint64_t> QueueBytes::From(const index::QueueIndex& index, const Queue& queue, int64_t offset) const {
+absl::StatusOr<uint64_t> QueueBytes::From(const QueueEntries& index, const Queue& queue, int64_t offset) const {
   if (offset >= end_) return 0;
   const int64_t step = StepAt(offset);
   const bool summed = step >= first_step_ && step - first_step_ < std::ssize(sums_);
@@ -49,7 +49,7 @@ absl::StatusOr<uint64_t> QueueBytes::From(const index::QueueIndex& index, const 
   return bytes;
 }
 
-absl::StatusOr<uint64_t> QueueBytes::Between(const index::QueueIndex& index, const Queue& queue, int64_t from,
+absl::StatusOr<uint64_t> QueueBytes::Between(const QueueEntries& index, const Queue& queue, int64_t from,
                                              int64_t to) const {
   FULMAR_ASSIGN_OR_RETURN(const uint64_t all, From(index, queue, from));
   FULMAR_ASSIGN_OR_RETURN(const uint64_t later, From(index, queue, to));

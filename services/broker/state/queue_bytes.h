@@ -18,11 +18,11 @@ class QueueBytes {
  public:
   // Counts what came since the last call, at most `budget` messages, and takes them off it. Nothing is left to count
   // when some of it remains.
-  absl::Status Count(const index::QueueIndex& index, const Queue& queue, size_t& budget);
+  absl::Status Count(const QueueEntries& index, const Queue& queue, size_t& budget);
   // Of the counted messages from `offset` on, which is not below the queue's first.
-  absl::StatusOr<uint64_t> From(const index::QueueIndex& index, const Queue& queue, int64_t offset) const;
+  absl::StatusOr<uint64_t> From(const QueueEntries& index, const Queue& queue, int64_t offset) const;
   // The same for the offsets [from, to).
-  absl::StatusOr<uint64_t> Between(const index::QueueIndex& index, const Queue& queue, int64_t from, int64_t to) const;
+  absl::StatusOr<uint64_t> Between(const QueueEntries& index, const Queue& queue, int64_t from, int64_t to) const;
 
  private:
   static constexpr int64_t kStep = 256;

@@ -35,9 +35,9 @@ constexpr size_t kPrefetchedRecords = 4;
 
 absl::Status ShardState::Load(ShardState* loaded) {
   FULMAR_RETURN_IF_ERROR(index::CheckIndexFormat(kv_));
-  index_format_ = index::ReadIndexFormat(kv_);
+  index::StampIndexFormat(kv_, index::kNewestIndexFormat);  // Rows of older formats stay readable.
   applied_ = index::ReadApplied(kv_);
-  changed_ = applied_.position;
+  end_of_changes_ = applied_.position;
   FULMAR_RETURN_IF_ERROR(format_.Load(kv_));
   if (const std::optional<std::string> row = kv_.Get(index::SightingKey(""))) {
     FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(*row));
@@ -71,7 +71,7 @@ absl::Status ShardState::Load(ShardState* loaded) {
     if (deleted_topic_rows_.IsVoid(id.topic_id, row.position)) of_deleted_topics.push_back(id);
   }
   for (const index::SubscriptionId& id : of_deleted_topics) subscriptions_.Forget(id);
-  FULMAR_ASSIGN_OR_RETURN(const auto counters, index_.ReadAllCounters());
+  FULMAR_ASSIGN_OR_RETURN(const auto counters, index::QueueIndex(kv_).ReadAllCounters());
   for (const auto& [id, stored] : counters) {
     Queue& queue = EnsureQueue(id);
     queue.counters = stored.counters;
@@ -177,12 +177,6 @@ std::vector<ShardState::ProgressId> ShardState::LoggedNotes() const {
   return ids;
 }
 
-void ShardState::RaiseIndexFormat(uint32_t format) {
-  if (format <= index_format_ || !damage().ok()) return;
-  index::StampIndexFormat(kv_, format);
-  index_format_ = format;
-}
-
 void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
   if (!damage().ok()) return;
   common::NameStep(common::Work::kApply);
@@ -202,18 +196,18 @@ void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
     }
   }
   for (Queue* queue : touched_) ReportDamage(WriteGroups(*queue));
-  ReportDamage(entries_.Finish(index_format_));
+  ReportDamage(entries_.Finish());
   channels_.EndEntry(entry.end, format_version(), batch_);
   if (!damage().ok()) return changes.Clear();
   held_.Finish(batch_);
-  keys_of_messages_.EndEntry(absl::ToUnixMillis(entry.time), batch_, index_format_);
+  keys_of_messages_.EndEntry(absl::ToUnixMillis(entry.time), batch_);
   for (Queue* queue : touched_) {
     index::QueueIndex::PutCounters(batch_, queue->id, queue->counters, queue->newest_record);
     queue->stored = true;
     queue->touched = false;
   }
   applied_ = {entry.index, entry.term, entry.end};
-  if (log::SaysMoreThanSightings(entry)) changed_ = entry.end;
+  if (log::SaysMoreThanSightings(entry)) end_of_changes_ = entry.end;
   index::PutApplied(batch_, applied_);
   kv_.Write(batch_);
 }
@@ -237,7 +231,7 @@ absl::Status ShardState::ApplyRecord(const log::AppliedRecord& record, Changes& 
     case log::RecordType::kDedupEntries: return ApplyDedupEntries(record);
     case log::RecordType::kCarriedMessage: return ApplyCarried(record, changes);
     case log::RecordType::kMessagesRemoved: return ApplyRemoved(record);
-    case log::RecordType::kShardFormat: return ApplyFormat(record, changes);
+    case log::RecordType::kShardFormat: return format_.Apply(record.body.view(), record.position, index::kNewestIndexFormat, batch_);
     case log::RecordType::kSubscriptionCopy: return ApplySubscription(record, changes);
     case log::RecordType::kSighting: return ApplySighting(record);
     case log::RecordType::kDrains: return ApplyDrains(record);
@@ -441,18 +435,6 @@ bool ShardState::HasOtherName(const index::TopicDefinition& topic) const {
   return known != topics_by_id_.end() && known->second->definition.name != topic.name;
 }
 
-absl::Status ShardState::CheckIdentity(const index::TopicDefinition& topic) const {
-  const auto by_id = topics_by_id_.find(topic.topic_id);
-  if (HasOtherName(topic)) {
-    return absl::FailedPreconditionError(absl::StrCat("topic '", topic.name, "' cannot be here: it has the id ", topic.topic_id, ", under which this shard keeps the messages of topic '",
-                                                      by_id->second->definition.name, "'. Delete '", topic.name, "' and make it again"));
-  }
-  const auto by_name = topics_.find(topic.name);
-  if (by_name == topics_.end() || by_name->second->deleting || by_name->second->definition.topic_id == topic.topic_id) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat("topic '", topic.name, "' was made again with the id ", topic.topic_id, ", while this shard keeps its messages under ",
-                                                    by_name->second->definition.topic_id, " and goes on with those. To begin anew, delete '", topic.name, "' and make it again"));
-}
-
 // Everything that is kept under a topic's id.
 void ShardState::RemoveQueues(uint32_t topic_id, LogPosition record, Changes& changes) {
   for (auto it = queues_.lower_bound({topic_id, 0}); it != queues_.end() && it->first.topic_id == topic_id; it = queues_.erase(it)) {
@@ -534,13 +516,6 @@ absl::Status ShardState::ApplySubscription(const log::AppliedRecord& record, Cha
   if (put == Put::kNew) (subscription.removed ? changes.removed_subscriptions : changes.subscriptions).push_back(subscription.id());
   if (put == Put::kOlder || !subscription.removed) return absl::OkStatus();
   EraseLoggedOf(subscription.group, subscription.topic_id);
-  return absl::OkStatus();
-}
-
-absl::Status ShardState::ApplyFormat(const log::AppliedRecord& record, Changes& changes) {
-  const uint32_t before = format_version();
-  FULMAR_RETURN_IF_ERROR(format_.Apply(record.body.view(), record.position, index_format_, batch_));
-  changes.format |= format_version() > before;
   return absl::OkStatus();
 }
 
@@ -711,6 +686,11 @@ Topic* ShardState::FindTopic(uint32_t topic_id) {
 
 Topic* ShardState::FindStoredTopic(uint32_t topic_id) {
   auto it = topics_by_id_.find(topic_id);
+  return it == topics_by_id_.end() ? nullptr : it->second;
+}
+
+const Topic* ShardState::FindStoredTopic(uint32_t topic_id) const {
+  const auto it = topics_by_id_.find(topic_id);
   return it == topics_by_id_.end() ? nullptr : it->second;
 }
 

@@ -23,6 +23,7 @@
 #include "services/broker/state/held_messages.h"
 #include "services/broker/state/oldest_records.h"
 #include "services/broker/state/open_block.h"
+#include "services/broker/state/queue_entries.h"
 #include "services/broker/state/receipt_handle.h"
 #include "services/broker/state/recent_entries.h"
 #include "services/common/base/ids.h"
@@ -112,6 +113,8 @@ struct Topic {
 
   // The first so many queues take the messages that may go anywhere.
   size_t open_queues() const { return definition.earlier ? static_cast<size_t>(definition.earlier->queues) : queues.size(); }
+  // The topic is deleted although nobody has asked for that, so no retention removes its messages.
+  bool is_set_aside() const { return definition.deleted && index::WaitsForOperator(*definition.deleted); }
   // In its queues.
   int64_t messages() const {
     int64_t sum = 0;
@@ -150,7 +153,6 @@ struct Changes {
   std::vector<std::pair<std::string, std::string>> renamed_groups;  // from, to
   std::vector<index::SubscriptionId> subscriptions, removed_subscriptions;
   bool handle_key = false;
-  bool format = false;                                             // its version has risen
   std::vector<std::pair<HeldLine, HeldDue>> held;                  // came to wait, or wait for another time
   void Clear() { *this = Changes(); }
 };
@@ -162,7 +164,7 @@ struct Changes {
 class ShardState {
  public:
   explicit ShardState(index::KvStore& kv, int64_t block_offsets = index::GroupIndex::kBlockOffsets)
-      : kv_(kv), index_(kv), group_index_(kv, block_offsets), dedup_(kv), held_(kv), keys_of_messages_(kv) {}
+      : kv_(kv), index_(kv, *this), group_index_(kv, block_offsets), dedup_(kv), held_(kv), keys_of_messages_(kv) {}
 
   // Whose progress in which queue.
   struct ProgressId {
@@ -178,9 +180,6 @@ class ShardState {
   absl::Status Load(ShardState* loaded = nullptr);
   // Moves the tables that can be large to `background`, which frees them. The state is of no use afterwards.
   void DiscardTables(common::Executor& background);
-  uint32_t index_format() const { return index_format_; }
-  // Stamps the index with `format`, if that is newer than its own. What it holds stays as it is.
-  void RaiseIndexFormat(uint32_t format);
   // Applies one entry and writes it to the index, with the applied point, in one batch. Nothing, once there is damage().
   void Apply(const log::AppliedEntry& entry, Changes& changes);
   // The segments below `begin` are gone, or about to: forgets the index entries of their messages, moves the minimum offsets up and
@@ -217,15 +216,13 @@ class ShardState {
   Topic* FindTopic(uint32_t topic_id);
   // Only these, FindQueue() and topics() also know the deleted ones that can still come back (index/deleted.h).
   Topic* FindStoredTopic(uint32_t topic_id);
+  const Topic* FindStoredTopic(uint32_t topic_id) const;
   Group* FindStoredGroup(uint64_t id);
   Group* FindStoredGroup(std::string_view name);
   const absl::btree_map<uint32_t, Topic*>& deleted_topics() const { return deleted_topics_; }
   const common::GrowingMap<std::string, std::unique_ptr<Group>>& deleted_groups() const { return deleted_groups_; }
   // Null also when its topic is being deleted: then nothing about it may be appended any more.
   Queue* FindQueue(index::QueueId id);
-  // Whether `topic` can be taken from the authority. Not when its id is another topic's here, or its name has another id whose deletion nobody has spoken of:
-  // then the authority has lost what it knew, and whoever believed it would mix the messages of two topics, or delete them. FailedPrecondition names both.
-  absl::Status CheckIdentity(const index::TopicDefinition& topic) const;
   Group* FindGroup(std::string_view name);
   // The newest first; null until the first leader made one.
   const HandleKey* newest_key() const { return keys_.empty() ? nullptr : &keys_.rbegin()->second.key; }
@@ -247,7 +244,7 @@ class ShardState {
   const common::GrowingMap<index::QueueId, std::unique_ptr<Queue>>& all_queues() const { return queues_; }
   int64_t queues() const { return static_cast<int64_t>(queues_.size()); }
   uint64_t definitions_version() const { return definitions_version_; }
-  const index::QueueIndex& index() const { return index_; }
+  const QueueEntries& index() const { return index_; }
   // The messages of one message group in [from, to), ascending, until `visit` returns false. Damage may cut it short.
   void ForEachOfGroup(Queue& queue, uint64_t group, int64_t from, int64_t to, index::GroupIndex::Visit visit);
   const HeldMessages& held() const { return held_; }
@@ -266,8 +263,10 @@ class ShardState {
   const log::AppliedPoint& applied() const { return applied_; }
   // What the log has stored of the offset service, and the position that the service is to store of the log.
   const index::Sighting& sighting() const { return sighting_; }
-  LogPosition changed() const { return changed_; }
+  LogPosition end_of_changes() const { return end_of_changes_; }
   const index::Drains& drains() const { return drains_; }
+  // False if they are still in a note from before format version 4, or nowhere.
+  bool has_drains_record() const { return drains_at_.has_value(); }
 
   // Progress that a leader wrote into the log because the offset service was away.
   struct LoggedProgress {
@@ -363,7 +362,6 @@ class ShardState {
   absl::Status ApplyGroup(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplyGroupDeleted(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplySubscription(const log::AppliedRecord& record, Changes& changes);
-  absl::Status ApplyFormat(const log::AppliedRecord& record, Changes& changes);
   absl::Status ApplySighting(const log::AppliedRecord& record);
   absl::Status LoadDrains();
   absl::Status ApplyDrains(const log::AppliedRecord& record);
@@ -386,7 +384,7 @@ class ShardState {
   index::KvStore& kv_;
   DeletedTopicRows deleted_topic_rows_{kv_};
   ChannelRows channels_{kv_};
-  index::QueueIndex index_;
+  QueueEntries index_;
   index::GroupIndex group_index_;
   std::vector<index::QueueId> with_long_rings_;  // RecentEntries::Lengthen()
   DedupIndex dedup_;
@@ -403,7 +401,8 @@ class ShardState {
   index::SubscriptionTable subscriptions_;
   index::StoredFormat format_;
   index::Sighting sighting_;
-  LogPosition sighting_at_, changed_;
+  LogPosition sighting_at_;
+  LogPosition end_of_changes_;  // of the last entry that has more than sightings
   index::Drains drains_;                  // of the record or, while there is none, of the note
   std::optional<LogPosition> drains_at_;  // of the record
   absl::btree_map<uint8_t, KeyCopy> keys_;
@@ -420,7 +419,6 @@ class ShardState {
   std::vector<Queue*> touched_;   // by the entry that is being applied; each once
   index::KvBatch batch_;
   index::QueueWriter entries_{kv_, group_index_, batch_};
-  uint32_t index_format_ = index::kFirstIndexFormat;
   absl::Status damage_;
   std::optional<UnreadableRecord> unreadable_;
 };

@@ -81,7 +81,7 @@ absl::StatusOr<bool> ShardState::TrimCarried(Queue& queue, LogPosition begin, Tr
   }
   if (!at.some_stay) queue.oldest_records.ForgetBelow(first);
   if (!at_end && first < at.offset) queue.oldest_records.Note(from, at.offset, oldest);
-  FULMAR_RETURN_IF_ERROR(entries_.Finish(index_format_));
+  FULMAR_RETURN_IF_ERROR(entries_.Finish());
   if (!at.some_stay && first > queue.counters.min) {
     queue.counters.min = first;
     on_moved(queue);

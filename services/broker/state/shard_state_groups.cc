@@ -12,7 +12,7 @@
 namespace fulmar::broker {
 
 absl::Status ShardState::LoadGroups() {
-  for (const index::QueueId& id : index_.QueuesWithGroups()) {
+  for (const index::QueueId& id : index::QueueIndex(kv_).QueuesWithGroups()) {
     Queue& queue = EnsureQueue(id);
     queue.EnsureGroups().singles_below = queue.counters.next;
   }
@@ -33,7 +33,7 @@ void ShardState::NoteInGroup(Queue& queue, const index::QueueEntry& entry, Chang
     if (is_first && !index::HasMessageGroups(topic->definition.type)) changes.retyped.push_back(queue.id.topic_id);
   }
   GroupsOfQueue& groups = queue.EnsureGroups();
-  if (index_format_ < index::kIndexFormatWithBlocks || entry.copy.value != 0) {
+  if (entry.copy.value != 0) {
     groups.singles_below = std::max(groups.singles_below, entry.offset + 1);
   } else {
     groups.newest = entry.position;
@@ -80,7 +80,6 @@ absl::Status ShardState::WriteGroups(Queue& queue) {
     given->ForgetBelow(queue.counters.next);
     if (given->empty()) given.reset();
   }
-  if (index_format_ < index::kIndexFormatWithBlocks) return absl::OkStatus();
   if (const LogPosition newest = queue.groups->newest; newest.value != 0 && newest >= applied_.position)
     batch_.Put(index::NewestInGroupKey(queue.id), index::EncodeStored(newest, {}));
   return entries_.CloseBlocks(queue.id, old_end, queue.counters.next);
@@ -95,8 +94,7 @@ absl::StatusOr<int64_t> ShardState::TrimGroups(Queue& queue, int64_t from, int64
     if (entries.size() == most) to = entries.back().offset + 1;
     left -= std::min(left, entries.size() / kGroupRowsPerLookUp);
   }
-  if (index_format_ >= index::kIndexFormatWithBlocks)
-    left -= std::min(left, group_index_.TrimBlocks(batch_, queue.id, from, to) / kEntriesPerLookUp);
+  left -= std::min(left, group_index_.TrimBlocks(batch_, queue.id, from, to) / kEntriesPerLookUp);
   return to;
 }
 
@@ -109,8 +107,7 @@ void ShardState::TrimNewestInGroup(Queue& queue, LogPosition begin) {
 void ShardState::ForEachOfGroup(Queue& queue, uint64_t group, int64_t from, int64_t to,
                                 index::GroupIndex::Visit visit) {
   if (!queue.has_groups() || from >= to) return;
-  const bool has_blocks = index_format_ >= index::kIndexFormatWithBlocks;
-  const int64_t open = has_blocks ? group_index_.BeginOfBlock(queue.counters.next) : to;
+  const int64_t open = group_index_.BeginOfBlock(queue.counters.next);
   const absl::StatusOr<bool> goes_on =
       group_index_.ForEach(queue.id, group, from, std::min(to, open), queue.groups->singles_below, visit);
   ReportDamage(goes_on.status());

@@ -39,14 +39,14 @@ fulmar_test(shard_awaited_test SRCS ../retention/awaited_messages_test.cc ../ret
 # Logs that were shortened; topics that keep messages for longer than the broker.
 fulmar_test(shard_history_test SRCS ../progress/history_check_test.cc shard_long_retention_test.cc shard_lost_held_test.cc DEPS fulmar_shard_world)
 
-# Changes of topics and groups that meet the retention, late answers and a full disk.
-fulmar_test(shard_definitions_test SRCS ../base/auto_create_test.cc DEPS fulmar_shard_world)
+# Changes of topics and groups that meet the retention, late answers and a full disk; names that have two ids.
+fulmar_test(shard_definitions_test SRCS ../base/auto_create_test.cc ../base/name_changes_test.cc ../groups/progress_match_test.cc DEPS fulmar_shard_world)
 
 # Broadcast consumers that get a new id at each start.
 fulmar_test(shard_succession_test SRCS models/shard_succession_model_test.cc DEPS fulmar_shard_world)
 
 # A leader that serves while it claims its progress, or that claims it a second time.
-fulmar_test(shard_claim_test SRCS shard_claim_test.cc shard_first_delivery_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_claim_test SRCS shard_claim_test.cc shard_first_delivery_test.cc shard_migration_test.cc DEPS fulmar_shard_world)
 
 # Listeners that go on working through crashes and resets.
 fulmar_test(shard_last_message_test SRCS shard_last_message_test.cc DEPS fulmar_shard_world)

@@ -66,13 +66,6 @@ TEST_F(FirstDeliveryTest, TheWorkBeforeItDoesNotGrowWithTheOtherGroups) {
   EXPECT_EQ(LongClaimWorld(2000).WorkBeforeFirstDelivery(), with_few);
 }
 
-TEST_F(FirstDeliveryTest, ItWaitsForTheClaimIfTheOffsetServiceIsOfAnEarlierVersion) {
-  LongClaimWorld world(2000);
-  world.progress.reads_groups = false;
-
-  EXPECT_GT(world.WorkBeforeFirstDelivery(), 2000);
-}
-
 TEST_F(FirstDeliveryTest, AGroupThatWasSuspendedWhileTheShardWasAwayIsNotServed) {
   LongClaimWorld world;
   index::GroupDefinition suspended = world.definitions.groups["g"];

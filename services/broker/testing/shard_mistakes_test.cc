@@ -11,70 +11,18 @@
 namespace fulmar::broker {
 namespace {
 
-using ::testing::AllOf;
 using ::testing::ElementsAre;
-using ::testing::HasSubstr;
 
 class ShardMistakesTest : public ::testing::Test {
  protected:
-  explicit ShardMistakesTest(uint32_t format_version = kNewestFormatVersion)
+  ShardMistakesTest()
       : trace_(__FILE__, __LINE__, absl::StrCat("FULMAR_SEED=", sim::TestSeed())), world(sim::TestSeed()) {
-    world.definitions.format_version = format_version;
     world.Start();
-  }
-  void TellOf(index::TopicDefinition topic) {
-    world.definitions.topics.erase(topic.name);
-    world.definitions.topics[topic.name] = std::move(topic);
   }
 
   testing::ScopedTrace trace_;
   ShardWorld world;
 };
-
-class MergingShardTest : public ShardMistakesTest {
- protected:
-  MergingShardTest() : ShardMistakesTest(kFormatWithSubscriptions) {}
-};
-
-TEST_F(MergingShardTest, AnIdThatAnotherTopicHasIsRefusedAndBothKeepTheirMessages) {
-  ASSERT_TRUE(world.Send("salaries", {"salary"}).ok());
-  const uint32_t id = world.definitions.topics.at("salaries").topic_id;
-  world.definitions.topics.erase("salaries");  // lost
-  TellOf({.name = "news", .topic_id = id, .version = 99, .queues = 1});
-
-  const absl::Status refused = world.Send("news", {"news"}).status();
-
-  EXPECT_THAT(std::string(refused.message()), AllOf(HasSubstr("'news'"), HasSubstr("'salaries'")));
-  const ShardStatus status = world.Status();
-  EXPECT_TRUE(status.serving) << "the other topics go on";
-  EXPECT_THAT(std::string(status.health.message()), AllOf(HasSubstr("'news'"), HasSubstr("'salaries'")));
-  world.definitions.DeleteTopic("news", [](const absl::Status&) {});
-  world.scheduler.RunFor(absl::Seconds(1));
-  EXPECT_TRUE(world.Status().health.ok()) << "the way out";
-  EXPECT_THAT(world.Drain("salaries", "g"), ElementsAre("salary"));
-  world.Kill();
-  world.Start();
-  EXPECT_THAT(world.Drain("salaries", "other"), ElementsAre("salary"));
-}
-
-TEST_F(MergingShardTest, ANameThatWasMadeAgainWithoutADeletionKeepsItsMessages) {
-  ASSERT_TRUE(world.Send("t", {"a"}).ok());
-  index::TopicDefinition again = world.definitions.topics.at("t");
-  again.topic_id = 1'000'000;
-  TellOf(again);
-  world.definitions.UpdateTopic(again, [](const auto&) {});  // all hear of it, under its new version
-  world.scheduler.RunFor(absl::Seconds(1));
-
-  ASSERT_TRUE(world.Send("t", {"b"}).ok());
-  EXPECT_THAT(std::string(world.Status().health.message()), HasSubstr("'t'"));
-  EXPECT_THAT(world.Drain("t", "g"), testing::UnorderedElementsAre("a", "b"));
-
-  world.definitions.DeleteTopic("t", [](const absl::Status&) {});
-  world.scheduler.RunFor(absl::Seconds(1));
-  ASSERT_TRUE(world.Send("t", {"c"}).ok());
-  EXPECT_THAT(world.Drain("t", "g2"), ElementsAre("c")) << "whoever deletes it by its name means this one, too";
-  EXPECT_TRUE(world.Status().health.ok());
-}
 
 TEST_F(ShardMistakesTest, AnOffsetServiceWithOlderDataGetsBackWhatItHasLost) {
   for (const char* body : {"a", "b", "c", "d"}) ASSERT_TRUE(world.Send("t", {body}).ok());  // one for each queue

@@ -31,7 +31,6 @@ void FakeProgressStore::ReadGroup(index::ShardLog, Term term, std::string group,
   if (silent) return;
   executor_.Post([this, term, group = std::move(group), done = std::move(done)]() mutable {
     if (away) return std::move(done)(absl::UnavailableError("the offset service is away"));
-    if (!reads_groups) return std::move(done)(absl::UnimplementedError("an earlier version"));
     if (term != claimed) return std::move(done)(absl::AbortedError("not claimed by this term"));
     std::vector<index::QueueProgress> some;
     for (auto it = kept.lower_bound({group, 0, 0, "", 0}); it != kept.end() && it->second.group == group; ++it) some.push_back(it->second);
@@ -175,7 +174,7 @@ void FakeDefinitionStore::DeleteTopic(std::string name, index::DoneStatus done) 
   topics.erase(name);
   index::KvBatch unused;
   subscriptions.RemoveTopic(gone.topic_id, unused);
-  gone.version = ++version_;
+  gone.version = version_ = std::max(version_, gone.version) + 1;
   index::DefinitionEvent event{.kind = index::DefinitionEvent::kTopicDeleted, .topic = gone, .group = {}};
   deletions_.push_back(event);
   Tell(event);

@@ -53,7 +53,6 @@ class FakeProgressStore final : public index::ProgressStore {
   bool set_back = false;  // is there again from the next Renew() on, which says that this is an older copy
   absl::Duration write_takes;
   absl::Duration claim_takes;  // from when it is stored until its answer
-  bool reads_groups = true;    // unlike earlier versions
   uint64_t leadership = 0;  // not 0: Renew() names it
   int64_t writes = 0;
   size_t largest_write = 0;  // entries
@@ -81,9 +80,10 @@ class FakeDefinitionStore final : public index::DefinitionStore {
   void DeleteGroup(std::string name, index::DoneStatus done) override;
   void GetGroup(std::string name, index::Done<index::GroupDefinition> done) override;
   void ListGroups(index::Done<std::vector<index::GroupDefinition>> done) override;
-  void Remind(index::Definitions, index::Done<std::vector<index::Conflict>> done) override {
+  void Remind(index::Definitions known, index::DoneStatus done) override {
     if (misses_reminders) return std::move(done)(absl::UnavailableError("no answer"));
-    std::move(done)(std::vector<index::Conflict>());
+    reminders.push_back(std::move(known));
+    std::move(done)(absl::OkStatus());
   }
   void PutSubscription(index::SubscriptionDefinition wanted, index::Done<index::SubscriptionDefinition> done) override;
   void ListSubscriptions(index::SubscriptionPage page, index::Done<std::vector<index::SubscriptionDefinition>> done) override;
@@ -96,6 +96,7 @@ class FakeDefinitionStore final : public index::DefinitionStore {
   uint32_t format_version = kNewestFormatVersion;
   bool away = false;
   bool misses_reminders = false;
+  std::vector<index::Definitions> reminders;  // The store takes nothing of them.
   bool hold = false;  // answers wait for Release()
   absl::Duration news_take;  // to reach those who watch
   bool full = false;  // makes no more topics by itself

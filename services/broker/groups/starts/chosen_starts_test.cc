@@ -8,12 +8,11 @@ namespace fulmar::broker {
 namespace {
 
 // Both queues of the topic keep the offsets 2 to 5. Clients choose only where older messages are gone.
-class ChosenStartTest : public testing::TestWithParam<uint32_t>, public MembersWorld {
+class ChosenStartTest : public testing::Test, public MembersWorld {
  protected:
   using Begins = GroupMember::Begins;
 
   void SetUp() override {
-    definitions.format_version = GetParam();
     definitions.topics["t"].queues = 2;
     definitions.topics["t"].retention.messages = 8;
     Start();
@@ -61,14 +60,11 @@ class ChosenStartTest : public testing::TestWithParam<uint32_t>, public MembersW
     scheduler.RunFor(absl::Seconds(1));
     return definitions.subscriptions.Find({"g", 900});
   }
-  bool StoresSubscriptions() const { return GetParam() >= kFormatWithSubscriptions; }
 
  private:
   uint64_t connections_ = 0;
 };
-INSTANTIATE_TEST_SUITE_P(, ChosenStartTest, testing::Values(kFirstFormatVersion, kNewestFormatVersion));
-
-TEST_P(ChosenStartTest, AQueueThatIsTakenLaterStartsWhereTheFirstMemberBegan) {
+TEST_F(ChosenStartTest, AQueueThatIsTakenLaterStartsWhereTheFirstMemberBegan) {
   const absl::Time began = clock.Now();
   Join("first", Begins::kAtNewest);
   EXPECT_EQ(StartFor("first", 0), 6);
@@ -80,14 +76,12 @@ TEST_P(ChosenStartTest, AQueueThatIsTakenLaterStartsWhereTheFirstMemberBegan) {
   scheduler.RunFor(absl::Minutes(5));
   Crash();
   EXPECT_EQ(StartFor("third", 1), 6);
-  if (StoresSubscriptions()) {
-    EXPECT_LT(absl::AbsDuration(Stored()->start - began), absl::Milliseconds(5));
-  }
+  EXPECT_LT(absl::AbsDuration(Stored()->start - began), absl::Milliseconds(5));
 }
 
-TEST_P(ChosenStartTest, AMemberThatGetsNoQueueSetsTheStartToo) {
+TEST_F(ChosenStartTest, AMemberThatGetsNoQueueSetsTheStartToo) {
   Join("idle", Begins::kAtNewest);
-  EXPECT_EQ(Stored() != nullptr, StoresSubscriptions());
+  EXPECT_NE(Stored(), nullptr);
   PutIntoEach();
   Crash();
 
@@ -96,7 +90,7 @@ TEST_P(ChosenStartTest, AMemberThatGetsNoQueueSetsTheStartToo) {
   EXPECT_EQ(StartFor("second", 1), 6);
 }
 
-TEST_P(ChosenStartTest, OneThatWantsTheOldestMessageGetsItForAllMembers) {
+TEST_F(ChosenStartTest, OneThatWantsTheOldestMessageGetsItForAllMembers) {
   Join("first", Begins::kAtOldest);
   EXPECT_EQ(StartFor("first", 0), 2);
 
@@ -104,7 +98,7 @@ TEST_P(ChosenStartTest, OneThatWantsTheOldestMessageGetsItForAllMembers) {
   EXPECT_EQ(StartFor("second", 1), 2);
 }
 
-TEST_P(ChosenStartTest, TheFirstOffsetOfAPullConsumerSaysThatItWantsOnlyNewMessages) {
+TEST_F(ChosenStartTest, TheFirstOffsetOfAPullConsumerSaysThatItWantsOnlyNewMessages) {
   Join("first", Begins::kUnknown);
   ASSERT_EQ(StartFor("first", 0), -1);
   EXPECT_EQ(Stored(), nullptr) << "a subscription is stored with its start";
@@ -113,12 +107,12 @@ TEST_P(ChosenStartTest, TheFirstOffsetOfAPullConsumerSaysThatItWantsOnlyNewMessa
   PullAt("first", 0, 7);
 
   EXPECT_EQ(StartFor("second", 1), 6);
-  EXPECT_EQ(Stored() != nullptr, StoresSubscriptions());
+  EXPECT_NE(Stored(), nullptr);
 }
 
-TEST_P(ChosenStartTest, TheTimeZeroIsBeforeAllMessages) { EXPECT_EQ(PopFrom(absl::UnixEpoch()), 8U); }
+TEST_F(ChosenStartTest, TheTimeZeroIsBeforeAllMessages) { EXPECT_EQ(PopFrom(absl::UnixEpoch()), 8U); }
 
-TEST_P(ChosenStartTest, AnOffsetThatWasFoundByTimeLosesNoLaterMessageOfOtherQueues) {
+TEST_F(ChosenStartTest, AnOffsetThatWasFoundByTimeLosesNoLaterMessageOfOtherQueues) {
   Join("first", Begins::kAtTime);
   ASSERT_EQ(StartFor("first", 0), -1);
 
@@ -127,7 +121,7 @@ TEST_P(ChosenStartTest, AnOffsetThatWasFoundByTimeLosesNoLaterMessageOfOtherQueu
   EXPECT_THAT(StartFor("second", 1), testing::AnyOf(3, 4));
 }
 
-TEST_P(ChosenStartTest, AnOffsetThatAToolSavesSaysNothingAboutOtherQueues) {
+TEST_F(ChosenStartTest, AnOffsetThatAToolSavesSaysNothingAboutOtherQueues) {
   const auto save = [&](auto done) { shard->SaveOffset({.client_id = "tool"}, "g", {"t", 0}, 6, done); };
   ASSERT_TRUE(Ask<absl::Status>(save).ok());
 
@@ -137,8 +131,7 @@ TEST_P(ChosenStartTest, AnOffsetThatAToolSavesSaysNothingAboutOtherQueues) {
   EXPECT_EQ(StartFor("first", 1), 2);
 }
 
-TEST_P(ChosenStartTest, AStartThatWasChosenOnAnotherShardCountsHere) {
-  if (!StoresSubscriptions()) return;
+TEST_F(ChosenStartTest, AStartThatWasChosenOnAnotherShardCountsHere) {
   const index::SubscriptionDefinition elsewhere{.group = "g",
                                                 .topic = "t",
                                                 .topic_id = 900,
@@ -166,9 +159,8 @@ class WaitingGroupTest : public ChosenStartTest {
     scheduler.RunFor(absl::Minutes(5));
   }
 };
-INSTANTIATE_TEST_SUITE_P(, WaitingGroupTest, testing::Values(kNewestFormatVersion));
 
-TEST_P(WaitingGroupTest, APushConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
+TEST_F(WaitingGroupTest, APushConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
   Join("first", Begins::kAtNewest);
 
   EXPECT_EQ(StartFor("first", 0), 6);
@@ -176,7 +168,7 @@ TEST_P(WaitingGroupTest, APushConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
   EXPECT_EQ(StartFor("second", 1), 6);
 }
 
-TEST_P(WaitingGroupTest, APullConsumerThatBeginsAtTheEndIsSentBackToTheCreationOfItsGroup) {
+TEST_F(WaitingGroupTest, APullConsumerThatBeginsAtTheEndIsSentBackToTheCreationOfItsGroup) {
   Join("first", Begins::kUnknown);
   ASSERT_EQ(StartFor("first", 0), -1);
   ASSERT_EQ(StartFor("first", 1), -1);
@@ -191,7 +183,7 @@ TEST_P(WaitingGroupTest, APullConsumerThatBeginsAtTheEndIsSentBackToTheCreationO
   EXPECT_EQ(StartFor("second", 0), 8);
 }
 
-TEST_P(WaitingGroupTest, SoIsOneThatHasSentNoHeartbeat) {
+TEST_F(WaitingGroupTest, SoIsOneThatHasSentNoHeartbeat) {
   ASSERT_EQ(PeekFor("first", 0), -1);
   ASSERT_EQ(PeekFor("first", 1), -1);
 
@@ -200,7 +192,7 @@ TEST_P(WaitingGroupTest, SoIsOneThatHasSentNoHeartbeat) {
   EXPECT_EQ(PullAt("first", 1, 6), 8);
 }
 
-TEST_P(WaitingGroupTest, OneWithoutAHeartbeatThatReadsUpToTheEndIsNotSentBack) {
+TEST_F(WaitingGroupTest, OneWithoutAHeartbeatThatReadsUpToTheEndIsNotSentBack) {
   ASSERT_EQ(PeekFor("first", 0), -1);
 
   ASSERT_EQ(PullAt("first", 0, 4), 8);
@@ -208,18 +200,18 @@ TEST_P(WaitingGroupTest, OneWithoutAHeartbeatThatReadsUpToTheEndIsNotSentBack) {
   EXPECT_EQ(PullAt("first", 0, 8), 8);
 }
 
-TEST_P(WaitingGroupTest, ATimeThatTheProgramHasNamedMayLieAfterTheCreationOfItsGroup) {
+TEST_F(WaitingGroupTest, ATimeThatTheProgramHasNamedMayLieAfterTheCreationOfItsGroup) {
   Join("first", Begins::kAtTime);
   ASSERT_EQ(StartFor("first", 0), -1);
 
   EXPECT_EQ(PullAt("first", 0, 8), 8);
 }
 
-TEST_P(WaitingGroupTest, APopConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
+TEST_F(WaitingGroupTest, APopConsumerGetsWhatWasSentSinceItsGroupWasCreated) {
   EXPECT_EQ(PopFrom(absl::InfiniteFuture()), 4U);
 }
 
-TEST_P(WaitingGroupTest, APopConsumerBeginsAtTheTimeThatItNames) {
+TEST_F(WaitingGroupTest, APopConsumerBeginsAtTheTimeThatItNames) {
   const absl::Time time = clock.Now();
   PutIntoEach();
 

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <vector>
 
-#include "services/index/deleted.h"
-
 namespace fulmar::broker {
 namespace {
 
@@ -20,7 +18,7 @@ bool IsYoung(const ShardContext& context, const Queue& queue) {
 
 int64_t FirstStoredSince(const ShardContext& context, absl::Time time, const Queue& queue) {
   if (time <= absl::UnixEpoch()) return queue.counters.next;
-  return context.state.index().FindByTime(queue.id, queue.counters, time).value_or(queue.counters.next);
+  return context.state.index().FindByTime(queue.id, queue.counters, time).value_or(queue.counters.min);
 }
 
 }  // namespace
@@ -32,18 +30,9 @@ absl::Time StartTimeOf(const ShardContext& context, const Group& group, uint32_t
 }
 
 std::optional<Basis> BasisOfNewPlace(const ShardContext& context, const Group& group, const Topic& topic) {
-  if (context.state.format_version() < kFormatWithSubscriptions) return std::nullopt;
   if (topic.definition.name.starts_with(index::kRetryPrefix)) return std::nullopt;
   const uint32_t id = topic.definition.topic_id;
   return Basis{context.state.subscriptions().GenerationOf(group.definition, id), StartTimeOf(context, group, id)};
-}
-
-bool IsProgressOf(const ShardContext& context, const Group& group, const index::QueueProgress& progress) {
-  if (progress.group_id != 0) return progress.group_id == index::IdOf(group.definition);
-  // It is from before format version 3, when every group still had its first name.
-  const bool has_first_name = group.definition.id == 0;
-  return has_first_name ||
-         progress.generation <= context.state.subscriptions().GenerationOf(group.definition, progress.topic_id);
 }
 
 // "Latest" is when the group was made: what came since is for it, though nobody consumed.
@@ -62,7 +51,6 @@ bool ClientMayChooseStart(const ShardContext& context, const Group& group, const
   if (index::SelectsChannels(group.definition, topic.definition)) return false;
   if (topic.definition.retention.latest_of_key || topic.definition.name.starts_with(index::kRetryPrefix)) return false;
   if (context.state.subscriptions().FindLive(group.definition, topic.definition.topic_id) != nullptr) return false;
-  if (context.conflicts.contains(topic.definition.name)) return false;
   return std::ranges::any_of(topic.queues, [&](const Queue* queue) {
     // While a topic moves, the group may have its place on another shard.
     if (!topic.definition.closed.empty() &&

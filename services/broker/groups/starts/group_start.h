@@ -27,9 +27,6 @@ struct Basis {
 // For a place that is made now. Nullopt where no subscription says where it starts.
 std::optional<Basis> BasisOfNewPlace(const ShardContext& context, const Group& group, const Topic& topic);
 
-// Progress is kept by name, so after a restore a group can be offered that of another one which has had its name.
-bool IsProgressOf(const ShardContext& context, const Group& group, const index::QueueProgress& progress);
-
 // Of a group that has no place in the topic yet.
 int64_t StartOf(const ShardContext& context, const Group& group, const Queue& queue);
 int64_t StartOf(const ShardContext& context, absl::Time start, const Queue& queue);

@@ -15,9 +15,9 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/broker/state/channels/channel_rows_testing.h"
-#include "services/broker/state/cleaning_records.h"
 #include "services/broker/state/channels/given_numbers.h"
 #include "services/broker/state/channels/message_channel.h"
+#include "services/broker/state/cleaning_records.h"
 #include "services/broker/state/shard_state.h"
 #include "services/common/encoding/wire_writer.h"
 #include "services/common/sim/test_seed.h"
@@ -43,7 +43,6 @@ class LogOfChannels {
   LogOfChannels() {
     Restart();
     EXPECT_TRUE(follower->Load().ok());
-    for (ShardState* replica : {state.get(), follower.get()}) replica->RaiseIndexFormat(index::kNewestIndexFormat);
   }
 
   void Restart() {
