@@ -25,7 +25,7 @@ static void CheckRow(std::string_view key, std::string_view value) {
   if (!ForEachEntryOfRow(key, value, keep).ok()) return;
   const std::vector<QueueEntry> first = entries;
   KvBatch batch;
-  RowPacker packer(batch, kIndexFormatWithRuns);
+  RowPacker packer(batch);
   for (const QueueEntry& entry : first) packer.Add({}, entry);
   packer.EndRow();
   FULMAR_CHECK(batch.ops().size() == 1);

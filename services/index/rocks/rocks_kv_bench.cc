@@ -23,7 +23,7 @@ void AppendEntry(KvStore& kv, int64_t messages, int64_t& next) {
     writer.Append({1, static_cast<int32_t>(next % kQueues)},
                   {.offset = next / kQueues, .position = {next * 1100}, .length = 1024, .store_time_ms = next});
   }
-  writer.Finish(kNewestIndexFormat).IgnoreError();  // only edits read rows, and can fail
+  writer.Finish().IgnoreError();  // only edits read rows, and can fail
   for (int64_t i = 0; i < std::min<int64_t>(messages, kQueues); ++i) {
     QueueIndex::PutCounters(batch, {1, static_cast<int32_t>((next - 1 - i) % kQueues)}, {.next = next / kQueues}, LogPosition{next});
   }

@@ -64,25 +64,12 @@ absl::StatusOr<int64_t> FirstBlockNotBefore(KvStore::Iterator& it, int64_t low, 
 
 }  // namespace
 
-std::string KeyIndex::BucketKey(uint8_t bucket, int64_t block, uint32_t format) {
-  std::string key(format < kIndexFormatWithBlocks ? kByBucket : kByStretch);
-  if (format >= kIndexFormatWithBlocks) AppendBigEndian64(key, static_cast<uint64_t>(block / kStretch));
+std::string KeyIndex::BucketKey(uint8_t bucket, int64_t block, Layout layout) {
+  std::string key(layout == Layout::kByBucket ? kByBucket : kByStretch);
+  if (layout == Layout::kByStretch) AppendBigEndian64(key, static_cast<uint64_t>(block / kStretch));
   key.push_back(static_cast<char>(bucket));
   AppendBigEndian64(key, static_cast<uint64_t>(block));
   return key;
-}
-
-// Rows of the older format are those of the older blocks.
-std::optional<int64_t> KeyIndex::SeekBucket(KvStore::Iterator& row, uint8_t bucket, int64_t block) {
-  const auto bucket_of_row = [&row] { return static_cast<uint8_t>(row.key()[row.key().size() - 9]); };
-  row.Seek(BucketKey(bucket, block, kFirstIndexFormat));
-  if (row.Valid() && row.key().starts_with(kByBucket) && bucket_of_row() == bucket) return NumberOf(row.key());
-  for (;;) {
-    row.Seek(BucketKey(bucket, block, kIndexFormatWithBlocks));
-    if (!row.Valid() || !row.key().starts_with(kByStretch)) return std::nullopt;
-    if (bucket_of_row() == bucket) return NumberOf(row.key());
-    block = (NumberOf(row.key()) / kStretch + (bucket_of_row() < bucket ? 0 : 1)) * kStretch;
-  }
 }
 
 std::string_view KeyIndex::BytesOf(std::span<const Item> items) {
@@ -132,12 +119,12 @@ absl::StatusOr<LogPosition> KeyIndex::FirstSince(const KvStore& kv, int64_t ms, 
   return LogPosition{kEnd};
 }
 
-void KeyIndex::EndEntry(int64_t time_ms, KvBatch& batch, uint32_t format) {
+void KeyIndex::EndEntry(int64_t time_ms, KvBatch& batch) {
   for (size_t i = 0; i < pending_.size();) {
     const int64_t first = pending_[i].record.value;
     const int64_t block = first / block_bytes_, begin = block * block_bytes_;
     if (block != open_block_) {
-      Close(batch, format);  // the row of the same entry that may just have been put goes with it
+      Close(batch);  // the row of the same entry that may just have been put goes with it
       open_block_ = block;
     }
     open_time_ms_ = time_ms;
@@ -154,7 +141,7 @@ void KeyIndex::EndEntry(int64_t time_ms, KvBatch& batch, uint32_t format) {
   pending_.clear();
 }
 
-void KeyIndex::Close(KvBatch& batch, uint32_t format) {
+void KeyIndex::Close(KvBatch& batch) {
   if (open_.empty()) return;
   std::array<uint32_t, kBuckets> counts{};
   for (const Item& item : open_) ++counts[BucketOf(item.hash)];
@@ -164,7 +151,7 @@ void KeyIndex::Close(KvBatch& batch, uint32_t format) {
   for (const Item& item : open_) sorted[ends[BucketOf(item.hash)]++] = item;
   for (size_t bucket = 0; bucket < kBuckets; ++bucket) {
     const auto items = std::span(sorted).first(ends[bucket]).last(counts[bucket]);
-    if (!items.empty()) batch.Put(BucketKey(static_cast<uint8_t>(bucket), open_block_, format), BytesOf(items));
+    if (!items.empty()) batch.Put(BucketKey(static_cast<uint8_t>(bucket), open_block_, Layout::kByStretch), BytesOf(items));
   }
   std::string time;
   ByteWriter(time).I64(open_time_ms_);
@@ -175,16 +162,16 @@ void KeyIndex::Close(KvBatch& batch, uint32_t format) {
 
 void KeyIndex::Trim(LogPosition begin, KvBatch& batch) {
   const int64_t first_block = begin.value / block_bytes_;
-  std::vector<uint32_t> formats;  // of the rows that there are
-  if (kv_.Scan(kByBucket, PrefixEnd(kByBucket))->Valid()) formats.push_back(kFirstIndexFormat);
-  if (kv_.Scan(kByStretch, PrefixEnd(kByStretch))->Valid()) formats.push_back(kIndexFormatWithBlocks);
+  std::vector<Layout> layouts;  // of the rows that there are
+  if (kv_.Scan(kByBucket, PrefixEnd(kByBucket))->Valid()) layouts.push_back(Layout::kByBucket);
+  if (kv_.Scan(kByStretch, PrefixEnd(kByStretch))->Valid()) layouts.push_back(Layout::kByStretch);
   if (kv_.Scan(TimeKey(0), TimeKey(first_block))->Valid()) {
     batch.DeleteRange(TimeKey(0), TimeKey(first_block));
-    for (const uint32_t format : formats) {
-      const int64_t from = format < kIndexFormatWithBlocks ? 0 : first_block / kStretch * kStretch;
-      batch.DeleteRange(BucketKey(0, 0, format), BucketKey(0, from, format));
+    for (const Layout layout : layouts) {
+      const int64_t from = layout == Layout::kByBucket ? 0 : first_block / kStretch * kStretch;
+      batch.DeleteRange(BucketKey(0, 0, layout), BucketKey(0, from, layout));
       for (int bucket = 0; bucket < kBuckets && from < first_block; ++bucket) {
-        batch.DeleteRange(BucketKey(static_cast<uint8_t>(bucket), from, format), BucketKey(static_cast<uint8_t>(bucket), first_block, format));
+        batch.DeleteRange(BucketKey(static_cast<uint8_t>(bucket), from, layout), BucketKey(static_cast<uint8_t>(bucket), first_block, layout));
       }
     }
   }
@@ -192,7 +179,7 @@ void KeyIndex::Trim(LogPosition begin, KvBatch& batch) {
   const auto below = static_cast<uint32_t>(begin.value - first_block * block_bytes_);
   if (below > 0 && kv_.Get(TimeKey(first_block))) {
     bool has_rows = false;
-    for (const uint32_t format : formats) has_rows |= TrimClosed(first_block, below, format, batch);
+    for (const Layout layout : layouts) has_rows |= TrimClosed(first_block, below, layout, batch);
     if (!has_rows) batch.Delete(TimeKey(first_block));
   }
   // Asks no scan, which would step over the deleted rows of all blocks that were closed since the last flush.
@@ -203,10 +190,10 @@ void KeyIndex::Trim(LogPosition begin, KvBatch& batch) {
   }
 }
 
-bool KeyIndex::TrimClosed(int64_t block, uint32_t below, uint32_t format, KvBatch& batch) {
+bool KeyIndex::TrimClosed(int64_t block, uint32_t below, Layout layout, KvBatch& batch) {
   bool empty = true;
   for (int bucket = 0; bucket < kBuckets; ++bucket) {
-    const std::string key = BucketKey(static_cast<uint8_t>(bucket), block, format);
+    const std::string key = BucketKey(static_cast<uint8_t>(bucket), block, layout);
     const std::optional<std::string> value = kv_.Get(key);
     if (!value) continue;
     std::vector<Item> items;
@@ -287,9 +274,9 @@ absl::StatusOr<KeyIndex::Page> KeyIndex::Find(const KvStore& kv, const Query& qu
 
   // Closed ones, from the newest back; the store walks forward, so a stretch of blocks at a time.
   size_t looked = 0;
-  std::vector<uint32_t> formats = {kIndexFormatWithBlocks};
+  std::vector<Layout> layouts = {Layout::kByStretch};
   it->Seek(kByBucket);
-  if (it->Valid() && it->key().starts_with(kByBucket)) formats.push_back(kFirstIndexFormat);
+  if (it->Valid() && it->key().starts_with(kByBucket)) layouts.push_back(Layout::kByBucket);
   if (open_block < 0) {  // rare: find the end
     it->Seek(TimeKey(first));
     int64_t newest = first - 1;
@@ -300,10 +287,10 @@ absl::StatusOr<KeyIndex::Page> KeyIndex::Find(const KvStore& kv, const Query& qu
   while (last > first && page.hits.size() < query.max_hits && looked < max_blocks) {
     const int64_t from = std::max(first, (last - 1) / kStretch * kStretch);
     std::vector<Item> items;
-    for (const uint32_t format : formats) {
+    for (const Layout layout : layouts) {
       for (const uint8_t bucket : buckets) {
-        const std::string newest = BucketKey(bucket, last - 1, format);
-        for (it->Seek(BucketKey(bucket, from, format)); it->Valid() && it->key() <= newest; it->Next()) {
+        const std::string newest = BucketKey(bucket, last - 1, layout);
+        for (it->Seek(BucketKey(bucket, from, layout)); it->Valid() && it->key() <= newest; it->Next()) {
           items.clear();
           FULMAR_RETURN_IF_ERROR(Read(it->value(), items));
           for (const Item& item : items) take(NumberOf(it->key()), item);

@@ -3,7 +3,6 @@
 
 #include <cstdint>
 #include <limits>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -47,7 +46,7 @@ class KeyIndex {
   // Of the log's entry that is being applied; positions ascend.
   void Add(uint32_t hash, LogPosition record, uint32_t length, bool tagged) { pending_.push_back({hash, record, length | (tagged ? kTag : 0)}); }
   // Closes the batch that applies the entry. `time_ms` never goes back inside a log.
-  void EndEntry(int64_t time_ms, KvBatch& batch, uint32_t format = kNewestIndexFormat);
+  void EndEntry(int64_t time_ms, KvBatch& batch);
   // Forgets what lies below `begin`, where an entry begins.
   void Trim(LogPosition begin, KvBatch& batch);
 
@@ -75,13 +74,10 @@ class KeyIndex {
   // No record below the answer was laid out at or after `ms`. In a closed block it is that block's beginning. Errors: DataLoss.
   static absl::StatusOr<LogPosition> FirstSince(const KvStore& kv, int64_t ms, int64_t block_bytes = kBlockBytes);
 
-  // The key that the row of a closed block has in this format.
-  static std::string BucketKey(uint8_t bucket, int64_t block, uint32_t format);
-  // Moves `row` to the bucket's first row of any format from this block on, and returns that row's block.
-  static std::optional<int64_t> SeekBucket(KvStore::Iterator& row, uint8_t bucket, int64_t block);
-
  private:
   static constexpr uint32_t kTag = 1u << 31;
+  // How the keys of closed blocks are sorted. Only indexes before format 3 have written kByBucket.
+  enum class Layout : uint8_t { kByBucket, kByStretch };
   struct Pending {
     uint32_t hash;
     LogPosition record;
@@ -90,11 +86,12 @@ class KeyIndex {
   struct Item {
     uint32_t hash, offset, length;
   };
+  static std::string BucketKey(uint8_t bucket, int64_t block, Layout layout);
   static std::string_view BytesOf(std::span<const Item> items);
   static absl::Status Read(std::string_view bytes, std::vector<Item>& out);
-  void Close(KvBatch& batch, uint32_t format);
+  void Close(KvBatch& batch);
   // Returns whether rows of the block are left.
-  bool TrimClosed(int64_t block, uint32_t below, uint32_t format, KvBatch& batch);
+  bool TrimClosed(int64_t block, uint32_t below, Layout layout, KvBatch& batch);
 
   const KvStore& kv_;
   const int64_t block_bytes_;

@@ -12,7 +12,6 @@
 #include "gtest/gtest.h"
 #include "services/common/sim/test_seed.h"
 #include "services/index/store/mem_kv.h"
-#include "services/index/rows/older_formats.h"
 
 namespace fulmar::index {
 namespace {
@@ -31,12 +30,22 @@ struct World {
   void Apply(const LogEntry& entry) {
     KvBatch batch;
     for (const auto& [hash, position] : entry.items) keys->Add(hash, {position}, static_cast<uint32_t>(position % 97), position % 2 == 1);
-    keys->EndEntry(entry.time_ms, batch, format);
+    keys->EndEntry(entry.time_ms, batch);
     kv.Write(batch);
   }
   void Trim(int64_t begin) {
     KvBatch batch;
     keys->Trim({begin}, batch);
+    kv.Write(batch);
+  }
+  // Gives the rows of closed blocks the keys that an index before format 3 has: they lack the number of the stretch.
+  void UseOlderLayout() {
+    KvBatch batch;
+    for (const auto& [key, value] : kv.Contents()) {
+      if (!key.starts_with(KeyIndex::kByStretch)) continue;
+      batch.Delete(key);
+      batch.Put(absl::StrCat(KeyIndex::kByBucket, key.substr(KeyIndex::kByStretch.size() + sizeof(uint64_t))), value);
+    }
     kv.Write(batch);
   }
   void Restart() {
@@ -64,7 +73,6 @@ struct World {
   std::vector<int64_t> Find(uint32_t hash) { return Find({.hashes = {hash}}); }
 
   MemKv kv;
-  uint32_t format = kNewestIndexFormat;
   std::unique_ptr<KeyIndex> keys = std::make_unique<KeyIndex>(kv, kBlock);
 };
 
@@ -126,32 +134,27 @@ TEST(KeyIndexTest, OneRowPerEntryAndOneValuePerBucketOfABlock) {
   EXPECT_EQ(world.kv.Contents().size(), 1u + 1u + 1u);  // both hashes in one bucket, the time, the new row
 }
 
-TEST(KeyIndexTest, AnIndexThatChangesItsFormatFindsTrimsAndConvertsBothKindsOfRows) {
+TEST(KeyIndexTest, AnIndexOfAnOlderFormatFindsAndTrimsBothKindsOfRows) {
   SCOPED_TRACE(absl::StrCat("FULMAR_SEED=", sim::TestSeed()));
   std::mt19937_64 random(sim::TestSeed());
-  World changed, old;
-  changed.format = old.format = kIndexFormatWithRuns;
-  StampIndexFormat(changed.kv, kNewestIndexFormat);
-  StampIndexFormat(old.kv, kIndexFormatWithRuns);
+  World older, newest;
   const auto hash_of = [](uint64_t kind) { return static_cast<uint32_t>(kind % 8) << 29; };
 
   for (int64_t i = 0; i < 600; ++i) {
-    if (i == 300) changed.format = kNewestIndexFormat;
+    if (i == 300) older.UseOlderLayout();
     const LogEntry entry{i, {{hash_of(random()), 200 * i}, {hash_of(random()), 200 * i + 100}}};
-    const int64_t begin = random() % 20 == 0 ? 200 * (i * 2 / 3) : 0;
-    for (World* const world : {&changed, &old}) {
+    const int64_t begin = random() % 20 == 0 || i == 599 ? 200 * (i * 2 / 3) : 0;
+    for (World* const world : {&older, &newest}) {
       world->Apply(entry);
       world->Trim(begin);
     }
-    ASSERT_EQ(changed.Find(hash_of(i)), old.Find(hash_of(i))) << i;
-    if (i != 350 && i != 599) continue;
-    MemKv converted;
-    KvBatch all;
-    for (const auto& [key, value] : changed.kv.Contents()) all.Put(key, value);
-    converted.Write(all);
-    ASSERT_TRUE(ConvertToOlderFormat(converted, kIndexFormatWithRuns).ok());
-    EXPECT_TRUE(converted.Contents() == old.kv.Contents()) << i;
+    ASSERT_EQ(older.Find(hash_of(i)), newest.Find(hash_of(i))) << i;
+    if (i == 300) {
+      ASSERT_FALSE(older.kv.Contents() == newest.kv.Contents());
+    }
   }
+
+  EXPECT_TRUE(older.kv.Contents() == newest.kv.Contents()) << "retention has passed all older rows";
 }
 
 TEST(KeyIndexTest, DamageIsDataLoss) {

@@ -1,5 +1,7 @@
 #include "services/index/rows/keys.h"
 
+#include <algorithm>
+
 #include "absl/strings/str_cat.h"
 #include "services/index/store/codec.h"
 
@@ -26,12 +28,6 @@ std::string WithCopy(std::string key, std::string_view instance, uint64_t change
   key.push_back('\0');
   AppendBigEndian64(key, changes);
   return key;
-}
-
-uint32_t FormatVersionInStamp(std::string_view stamp) {
-  ByteReader reader(stamp);
-  reader.U32();
-  return FormatVersionOf(reader.U32());
 }
 
 log::AppliedPoint AppliedOrNothing(const std::optional<std::string>& bytes) {
@@ -149,7 +145,11 @@ std::string EncodeIndexFormat(uint32_t format, uint32_t format_version) {
   return bytes;
 }
 
-std::string WithIndexFormat(std::string_view stamp, uint32_t format) { return EncodeIndexFormat(format, FormatVersionInStamp(stamp)); }
+uint32_t FormatVersionInStamp(std::string_view stamp) {
+  ByteReader reader(stamp);
+  reader.U32();
+  return std::max(reader.U32(), kFirstFormatVersion);
+}
 
 uint32_t DecodeIndexFormat(std::string_view bytes) {
   const uint32_t format = ByteReader(bytes).U32();
@@ -160,8 +160,10 @@ uint32_t DecodeIndexFormat(std::string_view bytes) {
 uint32_t ReadIndexFormat(const KvStore& kv) { return DecodeIndexFormat(kv.Get(kFormatKey).value_or("")); }
 
 void StampIndexFormat(KvStore& kv, uint32_t format) {
+  const std::string stamp = kv.Get(kFormatKey).value_or("");
+  if (DecodeIndexFormat(stamp) == format) return;
   KvBatch batch;
-  batch.Put(kFormatKey, WithIndexFormat(kv.Get(kFormatKey).value_or(""), format));
+  batch.Put(kFormatKey, EncodeIndexFormat(format, FormatVersionInStamp(stamp)));
   kv.Write(batch);
 }
 

@@ -60,8 +60,9 @@
 // position is removed, the value is appended again at the head of the log.
 namespace fulmar::index {
 
-// An index is also a valid one of each later format, so it only needs a new stamp. The offset service's index always has format 1.
-inline constexpr uint32_t kFirstIndexFormat = 1, kIndexFormatWithRuns = 2, kIndexFormatWithBlocks = 3, kNewestIndexFormat = kIndexFormatWithBlocks;
+// A shard writes the newest format. An older index is also a valid one of that format, so it only needs a new stamp.
+// The offset service's index always has the first format.
+inline constexpr uint32_t kFirstIndexFormat = 1, kNewestIndexFormat = 3;
 
 // One queue of one topic; topic ids are never reused, so a queue's number space belongs to one life of its topic.
 struct QueueId {
@@ -117,13 +118,13 @@ log::AppliedPoint ReadDurableApplied(const KvStore& kv);
 // Every batch that applies an entry ends with this.
 void PutApplied(KvBatch& batch, const log::AppliedPoint& point);
 
-// The stamp of an index. Programs from before format versions know no stamp that has one, so they read the log again, and stop at its record.
+// The stamp of an index, which also has the format version of the entries that were applied.
 std::string EncodeIndexFormat(uint32_t format, uint32_t format_version = kFirstFormatVersion);
-// The same stamp with another format of the index.
-std::string WithIndexFormat(std::string_view stamp, uint32_t format);
+uint32_t FormatVersionInStamp(std::string_view stamp);
 // Both return 0 for anything but a format that this version knows.
 uint32_t DecodeIndexFormat(std::string_view bytes);
 uint32_t ReadIndexFormat(const KvStore& kv);
+// Writes nothing if the index has this format already.
 void StampIndexFormat(KvStore& kv, uint32_t format);
 // OK for an empty store (which is stamped with format 1) and one of a known format. FailedPrecondition: of another format; the caller
 // removes it and lets the log fill a new one. Unimplemented: the log has a newer format version than this program knows.

@@ -69,20 +69,9 @@ absl::Status ForEachEntryOfRow(std::string_view key, std::string_view value,
   return in.Finish("run of queue entries");
 }
 
-absl::Status ExpandRow(std::string_view key, std::string_view value,
-                       absl::FunctionRef<void(std::string_view, std::string_view)> put) {
-  std::string single_key(key);
-  return ForEachEntryOfRow(key, value, [&](const QueueEntry& entry) {
-    single_key.resize(kQueueEntryPrefixBytes);
-    AppendBigEndian64(single_key, BitsOf(entry.offset));
-    put(single_key, EncodeQueueEntry(entry));
-    return true;
-  });
-}
-
 void RowPacker::Add(QueueId queue, const QueueEntry& entry) {
   const bool follows = queue == queue_ && entry.offset - 1 == last_.offset;
-  if (!follows || count_ == max_entries_ || !FitsRun(entry) || !FitsRun(last_)) EndRow();
+  if (!follows || count_ == kMaxRunEntries || !FitsRun(entry) || !FitsRun(last_)) EndRow();
   if (count_ == 1) BeginRun();
   if (count_ >= 1) Encode(last_, entry);
   queue_ = queue;

@@ -34,15 +34,11 @@ std::string EndOfRowsBelow(QueueId queue, int64_t to);
 // Errors: DataLoss, possibly after some visits.
 absl::Status ForEachEntryOfRow(std::string_view key, std::string_view value,
                                absl::FunctionRef<bool(const QueueEntry&)> visit);
-// Calls `put` with the rows that format 1 has instead of this one, in the order of their keys. Errors: DataLoss.
-absl::Status ExpandRow(std::string_view key, std::string_view value,
-                       absl::FunctionRef<void(std::string_view key, std::string_view value)> put);
 
-// Puts entries into as few rows as the format allows. Borrows: the batch.
+// Puts entries into as few rows as possible. Borrows: the batch.
 class RowPacker {
  public:
-  RowPacker(KvBatch& batch, uint32_t format)
-      : batch_(batch), max_entries_(format >= kIndexFormatWithRuns ? kMaxRunEntries : 1) {}
+  explicit RowPacker(KvBatch& batch) : batch_(batch) {}
 
   void Add(QueueId queue, const QueueEntry& entry);
   // Puts the row that is under way into the batch. Call it after the last Add().
@@ -53,7 +49,6 @@ class RowPacker {
   void Encode(const QueueEntry& before, const QueueEntry& entry);
 
   KvBatch& batch_;
-  const int64_t max_entries_;
   QueueId queue_;
   QueueEntry last_;
   int64_t count_ = 0;

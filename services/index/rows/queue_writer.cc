@@ -51,16 +51,14 @@ absl::Status QueueWriter::CloseBlocks(QueueId queue, int64_t old_end, int64_t ne
   return absl::OkStatus();
 }
 
-absl::Status QueueWriter::Finish(uint32_t format) {
-  if (format < kIndexFormatWithBlocks) PutSingleGroupRows();
-  RowPacker packer(batch_, format);
+absl::Status QueueWriter::Finish() {
+  RowPacker packer(batch_);
   PackAppended(packer);
   absl::Status status;
   for (const auto& [queue, edits] : edits_) {
-    if (format >= kIndexFormatWithRuns && !removed_.contains(queue))
-      status.Update(SplitStoredRuns(queue, edits, packer));
+    if (!removed_.contains(queue)) status.Update(SplitStoredRuns(queue, edits, packer));
     WriteEdits(queue, edits);
-    status.Update(EditGroupRows(queue, edits, format));
+    status.Update(EditGroupRows(queue, edits));
   }
   appended_.clear();
   chains_.clear();
@@ -74,28 +72,15 @@ bool QueueWriter::IsEdited(QueueId queue, int64_t offset) const {
   return edits != edits_.end() && edits->second.contains(offset);
 }
 
-// In the order of their keys, so that each insert into the memtable finds its neighbours in the processor's cache.
-void QueueWriter::PutSingleGroupRows() {
-  std::vector<std::pair<QueueId, GroupIndex::Member>> rows;
-  for (const Chain& chain : chains_) {
-    for (size_t i = chain.first; i != kNoLink; i = appended_[i].next) {
-      const QueueEntry& entry = appended_[i].entry;
-      if (entry.group != 0) rows.push_back({chain.queue, {entry.group, entry.offset}});
-    }
-  }
-  std::sort(rows.begin(), rows.end());
-  for (const auto& [queue, member] : rows) batch_.Put(MessageGroupKey(queue, member.group, member.offset), {});
-}
-
 // A replaced entry gets a single row, because it may belong to a block that was closed without it.
-absl::Status QueueWriter::EditGroupRows(QueueId queue, const Edits& edits, uint32_t format) {
+absl::Status QueueWriter::EditGroupRows(QueueId queue, const Edits& edits) {
   std::vector<GroupIndex::Member> members;
   for (const auto& [offset, edit] : edits) {
     if (edit.entry.group == 0) continue;
     members.push_back({edit.entry.group, offset});
     (edit.is_forgotten ? QueueIndex::ForgetGroup : QueueIndex::PutGroup)(batch_, queue, edit.entry);
   }
-  if (format < kIndexFormatWithBlocks || removed_.contains(queue)) return absl::OkStatus();
+  if (removed_.contains(queue)) return absl::OkStatus();
   return groups_.RemoveFromBlocks(batch_, queue, members);
 }
 

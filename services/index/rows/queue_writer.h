@@ -21,7 +21,7 @@ class RowPacker;
 // a queue become runs. A run is split around entries that are replaced or forgotten; as that happens only in Finish(),
 // a batch may change the same run many times.
 // Borrows: the store, and the batch, which the caller writes after each Finish(). Threads: the store's writer.
-// Cost:    in the newest format, an appended entry needs no row and no allocation of its own.
+// Cost:    an appended entry needs no row and no allocation of its own.
 class QueueWriter {
  public:
   QueueWriter(const KvStore& kv, const GroupIndex& groups, KvBatch& batch) : kv_(kv), groups_(groups), batch_(batch) {}
@@ -35,11 +35,11 @@ class QueueWriter {
   // Forgets the queue's entries and counters.
   void Remove(QueueId queue);
 
-  // For format 3, right before Finish(): the batch moves the end of a queue that has message groups. This writes the
+  // Right before Finish(): the batch moves the end of a queue that has message groups. This writes the
   // blocks that it closes (group_index.h). Errors: as Finish().
   absl::Status CloseBlocks(QueueId queue, int64_t old_end, int64_t new_end);
-  // Completes the batch for a store that has this format. Errors: DataLoss (a damaged row: do not write the batch).
-  absl::Status Finish(uint32_t format);
+  // Completes the batch. Errors: DataLoss (a damaged row: do not write the batch).
+  absl::Status Finish();
 
  private:
   // The appended entries of each queue are linked, so that they need no sorting when the queues take turns.
@@ -59,8 +59,7 @@ class QueueWriter {
   using Edits = std::map<int64_t, Edit>;  // by offset
 
   bool IsEdited(QueueId queue, int64_t offset) const;
-  void PutSingleGroupRows();
-  absl::Status EditGroupRows(QueueId queue, const Edits& edits, uint32_t format);
+  absl::Status EditGroupRows(QueueId queue, const Edits& edits);
   void PackAppended(RowPacker& packer);
   absl::Status SplitStoredRuns(QueueId queue, const Edits& edits, RowPacker& packer) const;
   void WriteEdits(QueueId queue, const Edits& edits);

@@ -10,11 +10,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
-#include "services/common/base/status.h"
 #include "services/common/sim/test_seed.h"
-#include "services/index/rows/older_formats.h"
 #include "services/index/rows/queue_rows.h"
-#include "services/index/rows/store_copy.h"
 #include "services/index/store/mem_kv.h"
 
 namespace fulmar::index {
@@ -22,7 +19,7 @@ namespace {
 
 std::string RunOfThree() {
   KvBatch batch;
-  RowPacker packer(batch, kIndexFormatWithRuns);
+  RowPacker packer(batch);
   QueueEntry entry{.offset = 5, .position = {0x10}, .length = 0x20, .tag_hash = 0x30, .store_time_ms = 2};
   for (; entry.offset < 8; ++entry.offset, entry.position.value += 0x2c) {
     entry.group = entry.offset == 7 ? 9 : 0;
@@ -53,11 +50,6 @@ TEST(QueueRowsTest, ADamagedRunIsDataLoss) {
 // Makes the same random changes through a QueueWriter, and one by one in an index of single rows.
 class QueueRunsModelTest : public ::testing::Test {
  protected:
-  QueueRunsModelTest() {
-    StampIndexFormat(runs_, kIndexFormatWithRuns);
-    StampIndexFormat(singles_, kFirstIndexFormat);
-  }
-
   int64_t Below(int64_t limit) { return static_cast<int64_t>(random_() % static_cast<uint64_t>(limit)); }
   QueueId AnyQueue() { return {1, static_cast<int32_t>(Below(3))}; }
 
@@ -107,8 +99,8 @@ class QueueRunsModelTest : public ::testing::Test {
     }
   }
 
-  void Write(uint32_t format) {
-    ASSERT_TRUE(writer_.Finish(format).ok());
+  void Write() {
+    ASSERT_TRUE(writer_.Finish().ok());
     runs_.Write(std::exchange(run_batch_, {}));
     singles_.Write(std::exchange(single_batch_, {}));
   }
@@ -128,18 +120,17 @@ class QueueRunsModelTest : public ::testing::Test {
               singles.FindByPosition(queue, {to, from}, sought.position).value());
   }
 
-  absl::StatusOr<std::map<std::string, std::string>> CopyOfRuns(uint32_t sent, uint32_t taken) {
-    MemKv copy;
-    StampIndexFormat(copy, taken);
-    const auto reader = ReadWholeStore(runs_);
-    const auto writer = WriteWholeStore(copy);
-    reader->LimitFormat(sent);
-    for (log::StoreReader::Rows rows; !rows.last;) {
-      rows = reader->Next(1000).value();
-      FULMAR_RETURN_IF_ERROR(writer->Add(rows.bytes));
-    }
-    FULMAR_RETURN_IF_ERROR(writer->Finish());
-    return copy.Contents();
+  // The index of runs goes on from what an older program has written.
+  void BeginWithSingleRows() {
+    KvBatch all;
+    all.DeleteRange("", "\xff");
+    for (const auto& [key, value] : singles_.Contents()) all.Put(key, value);
+    runs_.Write(all);
+  }
+
+  void CompareAllEntries(QueueId queue) {
+    ASSERT_EQ(QueueIndex(runs_).Read(queue, 0, INT64_MAX, SIZE_MAX).value(),
+              QueueIndex(singles_).Read(queue, 0, INT64_MAX, SIZE_MAX).value());
   }
 
   const ::testing::ScopedTrace seed_{__FILE__, __LINE__, absl::StrCat("FULMAR_SEED=", sim::TestSeed())};
@@ -160,36 +151,19 @@ TEST_F(QueueRunsModelTest, RunsSayWhatSingleRowsSay) {
     } else {
       for (int64_t changes = Below(12); changes > 0; --changes) Change(AnyQueue());
     }
-    Write(round < 20 ? kFirstIndexFormat : kIndexFormatWithRuns);
+    Write();
+    if (round == 20) BeginWithSingleRows();
 
     CompareReads(AnyQueue());
-    if (round % 5 != 0) continue;
-    ASSERT_TRUE(CopyOfRuns(1, 1).value() == singles_.Contents()) << "round " << round;
+    for (int32_t queue = 0; round % 5 == 0 && queue < 3; ++queue) CompareAllEntries({1, queue});
   }
 }
 
-TEST_F(QueueRunsModelTest, ACopyHasRunsOnlyIfItsTakerReadsThem) {
+TEST_F(QueueRunsModelTest, RunsNeedFewerRows) {
   for (int i = 0; i < 30; ++i) Append(AnyQueue());
-  Write(kIndexFormatWithRuns);
+  Write();
 
   EXPECT_LT(runs_.Contents().size(), singles_.Contents().size());
-  EXPECT_EQ(CopyOfRuns(2, 2).value(), runs_.Contents());
-  EXPECT_EQ(CopyOfRuns(1, 2).value(), singles_.Contents());
-  EXPECT_TRUE(absl::IsFailedPrecondition(CopyOfRuns(2, 1).status()));
-}
-
-TEST_F(QueueRunsModelTest, AnInterruptedConversionToTheFirstFormatCanBeRepeated) {
-  while (single_batch_.ops().size() < 150'000) Append(AnyQueue());
-  Write(kIndexFormatWithRuns);
-  runs_.SetFull(true);
-  ASSERT_FALSE(ConvertToOlderFormat(runs_, kFirstIndexFormat).ok());
-  ASSERT_EQ(ReadIndexFormat(runs_), kIndexFormatWithRuns);
-  runs_.SetFull(false);
-
-  ASSERT_TRUE(ConvertToOlderFormat(runs_, kFirstIndexFormat).ok());
-
-  EXPECT_EQ(runs_.UnflushedBatches(), 0u);
-  EXPECT_TRUE(runs_.Contents() == singles_.Contents());
 }
 
 }  // namespace

@@ -9,9 +9,9 @@
 // A whole index on its way from one replica to another, row by row: what RocksDB's files look like is each replica's own affair.
 namespace fulmar::index {
 
-// The store as it is now. A replica that takes only an older format gets the rows of that one.
+// The store as it is now.
 std::unique_ptr<log::StoreReader> ReadWholeStore(const KvStore& kv);
-// Takes an index of the format that `kv` is stamped with, or of an older one. Borrows `kv`, which was cleared (ClearStore).
+// Takes an index of any format that this program knows. Borrows `kv`, which was cleared (ClearStore).
 std::unique_ptr<log::StoreWriter> WriteWholeStore(KvStore& kv);
 
 }  // namespace fulmar::index
