@@ -85,7 +85,20 @@ class LogRun {
         maker_(env.target, lock, log.name, options.pieces, log.progress) {}
 
   absl::StatusOr<LogCopy> Copy() {
+    absl::StatusOr<LogCopy> copy = CopyUntilSettled();
+    if (!absl::IsDataLoss(copy.status()) || !damaged_ || !NoteDamage(env_.files, log_.dir, *damaged_).ok()) return copy;
+    return absl::DataLossError(absl::StrCat(copy.status().message(),
+                                            ". The server is told of this damage. If it runs, and another replica has "
+                                            "a good copy, it repairs that within seconds: then repeat the backup"));
+  }
+
+  const PieceMaker& maker() const { return maker_; }
+  const absl::Status& doubt() const { return doubt_; }
+
+ private:
+  absl::StatusOr<LogCopy> CopyUntilSettled() {
     for (int tries = 1;; ++tries) {
+      damaged_.reset();
       LogCopy copy{.time = env_.clock.Now(), .missing = log_.missing, .drained_shards = log_.drained_shards};
       FULMAR_ASSIGN_OR_RETURN(SourceLog source, OpenCurrent(copy));
       const absl::Status filled = Fill(source, copy);
@@ -94,18 +107,15 @@ class LogRun {
     }
   }
 
-  const PieceMaker& maker() const { return maker_; }
-  const absl::Status& doubt() const { return doubt_; }
-
- private:
-  absl::StatusOr<SourceLog> Open() const {
+  absl::StatusOr<SourceLog> Open() {
     for (int tries = 1;; ++tries) {
-      absl::StatusOr<SourceLog> source = SourceLog::Open(env_.files, log_.dir);
+      absl::StatusOr<SourceLog> source =
+          SourceLog::Open(env_.files, log_.dir, [this](LogPosition segment) { damaged_ = segment; });
       if (source.ok() || tries == kTries) return source;
     }
   }
 
-  bool HasChanged(const SourceLog& source) const {
+  bool HasChanged(const SourceLog& source) {
     const absl::StatusOr<SourceLog> now = Open();
     return now.ok() && (now->begin() != source.begin() || now->end().term != source.end().term);
   }
@@ -310,6 +320,7 @@ class LogRun {
   const int64_t previous_number_;
   PieceMaker maker_;
   absl::Status doubt_;
+  std::optional<LogPosition> damaged_;  // The last try could not read this segment of the source.
   bool takes_over_ = false;
   bool is_confirmed_ = false;  // by the leader: the source has all that it has
 };

@@ -7,6 +7,7 @@
 #include "services/backup/backup_test_world.h"
 #include "services/backup/catalog.h"
 #include "services/backup/log_restore.h"
+#include "services/backup/server_notes.h"
 #include "services/common/encoding/crc32c.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/sim/test_seed.h"
@@ -52,6 +53,26 @@ class BackupRunTest : public ::testing::Test {
   LogHistory history{sim::TestSeed()};
   BackupWorld world{history, Storage::kFolder, sim::TestSeed()};
 };
+
+TEST_F(BackupRunTest, DamageInTheSourceIsNotedForItsServer) {
+  const Day day = NextDay(100);
+  const std::vector<log::RecoveredSegment> segments = *log::ListSegments(history.disk, day.dir);
+  const uint64_t in_header = 20, in_first_entry = log::kSegmentHeaderBytes + 20;
+  ASSERT_GT(segments.size(), 2U);
+
+  for (const log::RecoveredSegment& segment : {segments.front(), segments[1]}) {
+    for (const uint64_t byte : {in_header, in_first_entry}) {
+      history.disk.FlipBit(segment.path, byte, 1);
+
+      EXPECT_THAT(Refusal(day), HasSubstr("repeat the backup"));
+      EXPECT_EQ(TakeDamageNote(history.disk, day.dir), segment.header.base);
+      history.disk.FlipBit(segment.path, byte, 1);
+    }
+  }
+
+  Publish(day);
+  EXPECT_EQ(TakeDamageNote(history.disk, day.dir), std::nullopt);
+}
 
 TEST_F(BackupRunTest, ReplicasTakeTurnsEachWritesOnlyWhatIsNewAndTheRestoredLogGoesOn) {
   world.options.pieces.small_bytes = 0;

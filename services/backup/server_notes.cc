@@ -17,6 +17,7 @@ std::string Beside(const std::string& log_dir, const char* name) {
 
 std::string ReplicasNotePath(const std::string& log_dir) { return Beside(log_dir, "replicas.json"); }
 std::string HomeNotePath(const std::string& log_dir) { return Beside(log_dir, "home.json"); }
+std::string DamageNotePath(const std::string& log_dir) { return Beside(log_dir, "backup-met-damage"); }
 
 absl::Status WriteHomeNote(common::Files& files, const std::string& log_dir, const HomeNote& note) {
   nlohmann::json json = {{"place", note.place}};
@@ -88,6 +89,18 @@ absl::StatusOr<FenceNote> ReadFenceNote(common::Files& files, const std::string&
   if (!absl::SimpleHexAtoi(TextOf(json, "history"), &note.history))
     return absl::DataLossError(FenceNotePath(log_dir) + " is damaged");
   return note;
+}
+
+absl::Status NoteDamage(common::Files& files, const std::string& log_dir, LogPosition position) {
+  return common::ReplaceFile(files, DamageNotePath(log_dir), absl::StrCat(position.value, "\n"));
+}
+
+std::optional<LogPosition> TakeDamageNote(common::Files& files, const std::string& log_dir) {
+  const absl::StatusOr<std::string> text = common::ReadWholeFile(files, DamageNotePath(log_dir));
+  LogPosition position;
+  if (!text.ok() || !files.Remove(DamageNotePath(log_dir)).ok() || !absl::SimpleAtoi(*text, &position.value))
+    return std::nullopt;
+  return position;
 }
 
 std::string PartsPath(const std::string& folder) { return absl::StrCat(absl::StripSuffix(folder, "/"), "/parts"); }

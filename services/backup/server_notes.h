@@ -52,6 +52,11 @@ absl::Status WriteFenceNote(common::Files& files, const std::string& log_dir, co
 // Errors: NotFound (there is none), DataLoss.
 absl::StatusOr<FenceNote> ReadFenceNote(common::Files& files, const std::string& log_dir);
 
+// A backup has met damage in the segment of this position. A server that runs takes the note, and repairs that.
+absl::Status NoteDamage(common::Files& files, const std::string& log_dir, LogPosition position);
+// Removes the note. Nothing: there is none.
+std::optional<LogPosition> TakeDamageNote(common::Files& files, const std::string& log_dir);
+
 // The file that names the logs which belong together in a data folder or a plain copy, one in each line.
 std::string PartsPath(const std::string& folder);
 

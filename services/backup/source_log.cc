@@ -1,6 +1,7 @@
 #include "services/backup/source_log.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "services/common/base/history.h"
@@ -9,15 +10,15 @@
 
 namespace fulmar::backup {
 
-absl::StatusOr<SourceLog> SourceLog::Open(common::Files& files, const std::string& dir) {
+absl::StatusOr<SourceLog> SourceLog::Open(common::Files& files, const std::string& dir, OnDamage on_damage) {
   FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(log::SegmentsDir(dir)));
   if (!exists) return absl::NotFoundError("no log in " + dir);
-  SourceLog source(files);
+  SourceLog source(files, std::move(on_damage));
   FULMAR_ASSIGN_OR_RETURN(source.facts_, log::ReadLogFacts(files, dir));
   FULMAR_RETURN_IF_ERROR(source.facts_.damage);
   if (source.facts_.state && source.facts_.state->replaced_by)
     return absl::UnavailableError("the other replicas are filling the log in " + dir);
-  FULMAR_ASSIGN_OR_RETURN(source.segments_, log::ListSegments(files, dir));
+  FULMAR_RETURN_IF_ERROR(source.ListSegments(dir));
   if (source.segments_.empty()) return absl::NotFoundError("the log in " + dir + " has no segment yet");
   source.lost_beginning_ = log::LostBeginning(files, dir, source.begin());
   FULMAR_RETURN_IF_ERROR(source.FindEnd());
@@ -47,8 +48,29 @@ absl::Status SourceLog::Enter(const log::RecoveredSegment& segment) {
   return absl::OkStatus();
 }
 
+absl::Status SourceLog::ListSegments(const std::string& dir) {
+  absl::StatusOr<std::vector<log::RecoveredSegment>> listed = log::ListSegments(*files_, dir);
+  if (listed.ok()) segments_ = *std::move(listed);
+  if (!absl::IsDataLoss(listed.status())) return listed.status();
+  for (const std::string& name : files_->List(log::SegmentsDir(dir)).value_or(std::vector<std::string>())) {
+    const std::optional<LogPosition> base = log::ParseSegmentName(name);
+    if (!base) continue;
+    const auto file = files_->Open(log::SegmentPath(dir, *base), common::OpenMode::kRead);
+    if (file.ok() && absl::IsDataLoss(log::ReadSegmentHeader(**file).status())) on_damage_(*base);
+  }
+  return listed.status();
+}
+
+absl::StatusOr<log::ScannedFrame> SourceLog::NextFrame() {
+  absl::StatusOr<log::ScannedFrame> frame = log::NextFrame(*file_, *scanner_);
+  if (absl::IsDataLoss(frame.status())) on_damage_(entered_);
+  return frame;
+}
+
 absl::Status SourceLog::FindEnd() {
-  FULMAR_ASSIGN_OR_RETURN(end_, log::FindEndOfLastSegment(*files_, segments_.back()));
+  const absl::StatusOr<log::LogCursor> end = log::FindEndOfLastSegment(*files_, segments_.back());
+  if (absl::IsDataLoss(end.status())) on_damage_(segments_.back().header.base);
+  FULMAR_ASSIGN_OR_RETURN(end_, end);
   segments_.back().end = end_.position;
   return absl::OkStatus();
 }
@@ -65,7 +87,7 @@ absl::StatusOr<log::LogCursor> SourceLog::Seek(LogPosition position) {
   position = std::clamp(position, begin(), end_.position);
   const log::RecoveredSegment& segment = SegmentAt(position);
   if (entered_ != segment.header.base || scanner_->cursor().position > position) FULMAR_RETURN_IF_ERROR(Enter(segment));
-  while (scanner_->cursor().position < position) FULMAR_RETURN_IF_ERROR(log::NextFrame(*file_, *scanner_).status());
+  while (scanner_->cursor().position < position) FULMAR_RETURN_IF_ERROR(NextFrame().status());
   return scanner_->cursor();
 }
 
@@ -76,7 +98,7 @@ absl::StatusOr<SourceLog::Cut> SourceLog::CutPiece(LogPosition from, LogPosition
   cut.bytes = log::EncodeSegmentHeader(cut.begin.ToHeader(segment.header.shard_name, segment.header.file_bytes));
   limit = std::min(limit, segment.end);
   while (scanner_->cursor().position < limit && cut.bytes.size() < log::kSegmentHeaderBytes + enough_bytes) {
-    FULMAR_ASSIGN_OR_RETURN(log::ScannedFrame frame, log::NextFrame(*file_, *scanner_));
+    FULMAR_ASSIGN_OR_RETURN(log::ScannedFrame frame, NextFrame());
     log::AppendFrame(frame, cut.bytes);
   }
   cut.end = scanner_->cursor();

@@ -2,8 +2,10 @@
 #define FULMAR_BACKUP_SOURCE_LOG_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -20,8 +22,11 @@ namespace fulmar::backup {
 // helps to open the log again.
 class SourceLog {
  public:
+  using OnDamage = std::function<void(LogPosition segment)>;
+  // `on_damage` is called whenever a read of a segment, also a later one, ends with DataLoss.
   // Errors: NotFound (there is no log), Unavailable (the others are filling this replica).
-  static absl::StatusOr<SourceLog> Open(common::Files& files, const std::string& dir);
+  static absl::StatusOr<SourceLog> Open(
+      common::Files& files, const std::string& dir, OnDamage on_damage = [](LogPosition) {});
 
   const std::string& shard() const { return segments_.back().header.shard_name; }
   const std::vector<log::RecoveredSegment>& segments() const { return segments_; }
@@ -50,12 +55,15 @@ class SourceLog {
   absl::StatusOr<Cut> CutPiece(LogPosition from, LogPosition limit, uint64_t enough_bytes);
 
  private:
-  explicit SourceLog(common::Files& files) : files_(&files) {}
+  SourceLog(common::Files& files, OnDamage on_damage) : files_(&files), on_damage_(std::move(on_damage)) {}
+  absl::Status ListSegments(const std::string& dir);
+  absl::StatusOr<log::ScannedFrame> NextFrame();
   absl::Status Enter(const log::RecoveredSegment& segment);
   absl::Status FindEnd();
   absl::Status FindFirst();
 
   common::Files* files_;
+  OnDamage on_damage_;
   std::vector<log::RecoveredSegment> segments_;
   log::LogCursor first_, end_;
   std::string lost_beginning_, lost_end_;

@@ -448,7 +448,6 @@ TEST_F(LogGroupBehindTest, AFollowerThatMustLeadInsteadAppliesTheLog) {
   EXPECT_EQ(Node(third).machine.Bodies(), acknowledged_);
 }
 
-// A leader of an older version knows no copies, and says nothing.
 TEST_F(LogGroupBehindTest, AFollowerThatGetsNoAnswerAppliesTheLog) {
   copy_stores = false;
   FallBehind();

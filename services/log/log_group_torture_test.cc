@@ -31,7 +31,6 @@ class Storm {
   explicit Storm(uint64_t seed) : group(seed) {
     group.options.cache_bytes = 4 << 10;
     group.options.max_message_bytes = 4 << 10;
-    if (seed % 2 == 0) group.format_version = kFormatWithIdentities;
   }
 
   void Run(absl::Duration time) {

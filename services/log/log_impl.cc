@@ -312,7 +312,7 @@ void LogImpl::LayOut(const RaftReady& ready, Job& job) {
                    (entry.kind == RaftEntryKind::kConfChange ? entry.conf_change.size() : entry.handle.payload_bytes);
   space_.OnWrite(frame_bytes);
   // Without a spare the file grows beyond what was prepared: slower, and it happens only to Raft's own entries, to
-  // single records larger than a segment, and during a shortage.
+  // single records larger than a segment, and while SpaceKeeper::spare_waits().
   if (!segments_.FitsOpen(frame_bytes) && !segments_.open().empty && space_.has_spare()) {
     const SpareFile spare = space_.Take();
     SegmentHeader header{.shard_name = options_.shard_name,
@@ -564,6 +564,9 @@ void LogImpl::Tick() {
   else stalled_.Clear();
   WeighDisks();
   LogRoster();
+  if (env_.damage_reports != nullptr) {
+    if (const std::optional<LogPosition> reported = env_.damage_reports->Take()) repairer_.Suspect(*reported);
+  }
   if (has_peers_ && !stopped_) {
     own_vitals_.SetDamaged(repairer_.IsStuck());
     own_vitals_.SetShort(!space_.shortage().ok());
@@ -682,6 +685,7 @@ LogStats LogImpl::Stats() const {
   stats.space.Update(others_full_);
   stats.space_low = disks_.low();
   stats.shortage = space_.shortage();
+  stats.no_new_segment = space_.no_new_segment();
   stats.fault = fault_;
   repairer_.Show(stats);
   return stats;

@@ -26,7 +26,6 @@
 #include "services/log/replicas/past_begins.h"
 #include "services/log/replicas/repairer.h"
 #include "services/log/replicas/replica_disks.h"
-#include "services/log/replicas/replica_formats.h"
 #include "services/log/replicas/roster_keeper.h"
 #include "services/log/replicas/segment_intake.h"
 #include "services/log/replicas/store_giver.h"
@@ -134,7 +133,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   void FollowBegin();
   absl::Status LeavesMajority(const std::vector<MemberChange>& changes) const;
   bool AdmitSender(const ReplicaMessage& message);
-  bool KeepsRoster() const { return machine_.FormatVersion() >= kFormatWithIdentities; }
+  bool AwaitsMigration() const { return machine_.FormatVersion() < kOldestRunningFormat; }
   void LogRoster();
   void SettleChange(LogIndex applied);
   void FailChange(const absl::Status& why);
@@ -147,7 +146,7 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   bool AdmitOffer(ReplicaMessage& message);
   bool SharesFarSegments() const { return env_.far != nullptr && env_.far->segments != nullptr; }
   void ApplyFromBegin();
-  void OnStoreChunk(StoreChunk chunk, uint32_t format);
+  void OnStoreChunk(StoreChunk chunk);
   void WeighDisks();
   void NoteCommit();
   void OnCommitNoted();
@@ -255,7 +254,6 @@ class LogImpl final : public ReplicatedLog, private OwnedTasks {
   ReplicaDisks disks_;
   CommitNote commit_note_{options_.dir, env_, {.on_written = [this] { OnCommitNoted(); }, .on_ready = [this] { NoteCommit(); }}};
   Repairer repairer_{options_, env_, {segments_, state_, writer_, cold_}, {.settled = [this] { return LastSettled(); }, .on_change = [this] { SchedulePump(); }}};
-  ReplicaFormats formats_;
   StalledPeers stalled_;
   OwnVitals own_vitals_{options_, env_.clock};
   absl::btree_map<uint64_t, Vitals> others_vitals_;  // by replica, as they said last

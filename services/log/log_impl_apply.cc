@@ -89,8 +89,6 @@ void LogImpl::ApplyEntry(const Entry& entry) {
 
   if (entry.kind == EntryKind::kTermStart && role_ == RaftRole::kLeader && entry.term == state_.term) {
     announced_term_ = entry.term;
-    // A restore does not know the format. In an older one, the other replicas would never learn the history that it has drawn.
-    if (!KeepsRoster() && std::exchange(state_.roster, {}) != Roster()) WriteState();
     machine_.OnLeader(entry.term);
   }
   // A copy of this folder without its last segment must not pass for a whole log. Replicas have their commit note.

@@ -90,9 +90,7 @@ void LogImpl::Send(const RaftMessage& message) {
     if (entry->checksum.has_value()) out.payloads.back().checksum = ChecksumAt(*entry->checksum, entry->payload_begin());
   }
   if (!out.payloads.empty()) LinkToPrevious(out);
-  out.store_format = machine_.NewestStoreFormat();
   if (Announced()) {
-    out.older_replica = formats_.FollowerOlderThan(out.store_format, state_);
     const PastBegins::Begin begin = BeginFor(message.to);
     out.log_begin = begin.position;
     out.log_begin_since = begin.since;
@@ -158,7 +156,7 @@ void LogImpl::Step(ReplicaMessage message) {
   // A leader that stops still has to hear who has what.
   if (!started_ || stopped_ || !fault_.ok() || (stopping_ && role_ != RaftRole::kLeader)) return;
   if (message.store_chunk.frames_from.value != 0) return repairer_.OnMessage(message);
-  if (message.store_chunk.copy != 0) return OnStoreChunk(std::move(message.store_chunk), std::max(message.store_format, 1u));
+  if (message.store_chunk.copy != 0) return OnStoreChunk(std::move(message.store_chunk));
   if (!AdmitSender(message)) return;
   if (const absl::Status agrees = CheckAgreesWithCommitted(message, state_.term, tail_, next_apply_); !agrees.ok()) {
     Fault(agrees);
@@ -193,9 +191,8 @@ void LogImpl::Step(ReplicaMessage message) {
   }
   if (stepped.ok()) {
     if (message.disk.replica != 0 && role_ == RaftRole::kLeader) disks_.Hear(message.disk);
-    // A follower of an earlier version names itself only in its disk report.
+    // A follower of version 0.4.0 names itself only in its disk report.
     if (const uint64_t sender = std::max(message.vitals.replica, message.disk.replica); sender != 0) others_vitals_[sender] = message.vitals;
-    formats_.Hear(message);
     all_due_ = all_due_ || message.payloads.empty();
     heard_ = env_.clock.Steady();
     leader_applied_ = std::max(leader_applied_, message.log_begin_since);
@@ -414,14 +411,14 @@ void LogImpl::OnReplaced(const BeginOffer& offer, absl::Status status) {
 
 void LogImpl::ApplyFromBegin() { next_apply_ = LogCursor::AtBeginOf(segments_.oldest().header); }
 
-void LogImpl::OnStoreChunk(StoreChunk chunk, uint32_t format) {
+void LogImpl::OnStoreChunk(StoreChunk chunk) {
   // A new leader may need the replica that asks for segments before it can commit anything.
   const bool gives = chunk.far_segments ? role_ == RaftRole::kLeader && SharesFarSegments() : Announced();
   if (chunk.asked_by == 0) {
     segment_intake_.OnChunk(chunk);
     store_intake_.OnChunk(std::move(chunk));
   } else if (gives && !stopping_ && (std::ranges::contains(state_.voters, chunk.asked_by) || std::ranges::contains(state_.learners, chunk.asked_by))) {
-    store_giver_.OnAsk(chunk, format, LastApplied());
+    store_giver_.OnAsk(chunk, LastApplied());
   }
 }
 
@@ -445,8 +442,7 @@ ReplicaGroup LogImpl::Replicas() const {
                      .offered_log = segment_intake_.waiting(),
                      .following = leader != 0 && leader != options_.node_id && fault_.ok() && !store_intake_.active() &&
                                   last_index_.value > 0 && leader_applied_.value - LastApplied().value <= kMaxLagOfFollowers,
-                     .changing = (change_.has_value() && !change_->is_of_roster) || !state_.voters_outgoing.empty(),
-                     .older_replica = formats_.OlderThan(machine_.NewestStoreFormat(), state_, leader)};
+                     .changing = (change_.has_value() && !change_->is_of_roster) || !state_.voters_outgoing.empty()};
   for (const RaftPeer& peer : core_->Peers()) {
     const bool is_own = peer.id == options_.node_id;
     ReplicaState replica{.id = peer.id,
@@ -492,6 +488,7 @@ void LogImpl::ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocabl
     return;
   }
   if (change_.has_value()) return fail(absl::UnavailableError("another change of members is under way"));
+  if (AwaitsMigration()) return fail(absl::UnavailableError(absl::StrCat("the log of '", options_.shard_name, "' is not migrated yet")));
   if (env_.transport == nullptr) return fail(absl::InvalidArgumentError("this replica cannot reach others"));
   RaftConfChange change;
   for (const MemberChange& item : changes) {
@@ -510,11 +507,9 @@ void LogImpl::ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocabl
     change.items.push_back({type, item.id});
   }
   if (const absl::Status able = LeavesMajority(changes); !able.ok()) return fail(able);
-  if (KeepsRoster()) {
-    const absl::StatusOr<Roster> roster = roster_.After(changes, env_.random.Next());
-    if (!roster.ok()) return fail(roster.status());
-    change.context = EncodeRoster(*roster);
-  }
+  const absl::StatusOr<Roster> roster = roster_.After(changes, env_.random.Next());
+  if (!roster.ok()) return fail(roster.status());
+  change.context = EncodeRoster(*roster);
   const absl::StatusOr<RaftCore::Place> place = core_->ProposeConfChange(change);
   if (!place.ok()) return fail(place.status());
   change_ = Change{*place, std::move(done)};
@@ -529,7 +524,7 @@ void LogImpl::JoinCluster(uint64_t cluster) {
 
 // With a change of members that leaves them as they are. If it is refused, the next tick tries again.
 void LogImpl::LogRoster() {
-  if (!Announced() || !roster_.HasNews() || !KeepsRoster() || stopping_ || change_.has_value() || space_.exhausted()) return;
+  if (!Announced() || !roster_.HasNews() || AwaitsMigration() || stopping_ || change_.has_value() || space_.exhausted()) return;
   if (!has_peers_) {  // The change that adds another replica will tell it.
     const absl::StatusOr<Roster> roster = roster_.After({}, env_.random.Next());
     if (!roster.ok()) return;

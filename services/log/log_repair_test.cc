@@ -82,6 +82,18 @@ TEST_F(LogRepairTest, AReadThatMeetsDamageGetsTheRecordFromAnotherReplica) {
   EXPECT_EQ(IdOf(Leader()), leading);
 }
 
+TEST_F(LogRepairTest, DamageThatAnotherReaderReportsIsRepairedWithoutAScrub) {
+  Fill();
+  FlipRecord(second, 3);
+  scheduler.RunFor(absl::Seconds(5));
+  ASSERT_TRUE(absl::IsDataLoss(Scan(second)));
+
+  Node(second).damage_reports.Report(places[3].position);
+  scheduler.RunFor(absl::Seconds(5));
+
+  ExpectWhole(second);
+}
+
 // Method: a bit in each byte of one frame's header, of a segment's last frame, and of a segment's own fields.
 TEST_F(LogRepairTest, HeadersGetTheirOwnBytesAgain) {
   options.scrub_interval = absl::Seconds(1);
@@ -157,7 +169,7 @@ TEST_F(LogRepairTest, DamageWithoutAGoodCopyIsNamedUntilOneComesBack) {
 
 TEST_F(LogRepairTest, ALeaderThatGetsNoCopyHandsOver) {
   Fill();
-  drop_store_chunks = true;  // Earlier versions do not answer.
+  drop_store_chunks = true;  // Version 0.4.0 does not answer.
   FlipRecord(leading, 3);
 
   EXPECT_TRUE(absl::IsDataLoss(Read(leading, 3).status()));

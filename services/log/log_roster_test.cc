@@ -1,5 +1,5 @@
 // Goal: a member is an id and a folder, so no other folder votes in its place. Method: three simulated replicas, whose
-// disks are swapped. With format version 3, the same steps must show the loss.
+// disks are swapped. Without a roster, the same steps must show the loss.
 #include <memory>
 #include <optional>
 #include <string>
@@ -26,12 +26,13 @@ class RosterWorld : public LogGroup {
  public:
   using Disk = std::unique_ptr<Replica>;
 
-  RosterWorld(uint64_t seed, uint32_t format) : LogGroup(seed) {
+  explicit RosterWorld(uint64_t seed, uint32_t format = kNewestFormatVersion) : LogGroup(seed) {
     format_version = format;
     StartAll();
     Lead(2);
   }
   void Pass() { scheduler.RunFor(absl::Seconds(5)); }
+  Roster RosterOf(uint64_t id) { return ReadRaftState(replicas[id]->files, options.dir).value().roster; }
   void Lead(uint64_t id) {
     for (Pass(); AwaitLeader() != &Node(id); Pass())
       Leader()->OnShard([&] { return Leader()->log().TransferLeader(id); }).IgnoreError();
@@ -72,7 +73,7 @@ class RosterWorld : public LogGroup {
 };
 
 TEST(RosterTest, AFolderThatWasReplacedNeverVotesAgain) {
-  RosterWorld world(sim::TestSeed(), kFormatWithIdentities);
+  RosterWorld world(sim::TestSeed());
 
   RosterWorld::Disk successor = world.MeetBehindTheirBacks();
 
@@ -87,7 +88,15 @@ TEST(RosterTest, AFolderThatWasReplacedNeverVotesAgain) {
 }
 
 TEST(RosterTest, WithoutARosterThatFolderUndoesACommit) {
-  RosterWorld world(sim::TestSeed(), kFormatWithLastingFilters);
+  RosterWorld world(sim::TestSeed());
+  // Each sender claims the folder that its receiver expects.
+  world.is_lost = [&world](uint64_t from, ReplicaMessage& message) {
+    const absl::StatusOr<RaftState> receiver = ReadRaftState(world.replicas[message.to]->files, world.options.dir);
+    if (receiver.ok() && receiver->roster.folders.contains(from))
+      message.standing.folder = receiver->roster.folders.at(from);
+    message.standing.folder_of_receiver = 0;
+    return false;
+  };
 
   const RosterWorld::Disk successor = world.MeetBehindTheirBacks();
 
@@ -96,7 +105,7 @@ TEST(RosterTest, WithoutARosterThatFolderUndoesACommit) {
 }
 
 TEST(RosterTest, AReplicaThatMissedAReplacementFollowsTheSuccessor) {
-  RosterWorld world(sim::TestSeed(), kFormatWithIdentities);
+  RosterWorld world(sim::TestSeed());
   for (const uint64_t id : {4, 5}) {
     world.Start(id);
     for (const ChangeKind kind : {ChangeKind::kAddLearner, ChangeKind::kAddVoter})
@@ -115,7 +124,7 @@ TEST(RosterTest, AReplicaThatMissedAReplacementFollowsTheSuccessor) {
 }
 
 TEST(RosterTest, AReplicaOfAnotherLogWithMoreChangesAndHigherTermsHarmsNobody) {
-  RosterWorld ours(sim::TestSeed(), kFormatWithIdentities), theirs(sim::TestSeed() + 100, kFormatWithIdentities);
+  RosterWorld ours(sim::TestSeed()), theirs(sim::TestSeed() + 100);
   theirs.Refill(3);
   for (const uint64_t id : {1, 3, 2, 1}) theirs.Lead(id);
   theirs.Kill(1);
@@ -135,7 +144,7 @@ TEST(RosterTest, AReplicaOfAnotherLogWithMoreChangesAndHigherTermsHarmsNobody) {
 }
 
 TEST(RosterTest, ARecoveryBeginsAHistoryThatTheNewReplicasLearnAndThatStopsItsParent) {
-  RosterWorld world(sim::TestSeed(), kFormatWithIdentities);
+  RosterWorld world(sim::TestSeed());
   world.Node(2).shard().Post([&] { world.Node(2).log().JoinCluster(77); });
   world.Pass();
   const History parent = world.Node(1).log().history();
@@ -154,19 +163,45 @@ TEST(RosterTest, ARecoveryBeginsAHistoryThatTheNewReplicasLearnAndThatStopsItsPa
   EXPECT_THAT(world.Node(2).machine.faults, Not(IsEmpty()));
 }
 
-TEST(RosterTest, ARestoredLogOfAnOlderFormatKeepsNoHistory) {
-  RosterWorld world(sim::TestSeed(), kFormatWithLastingFilters);
-  for (const uint64_t id : {1, 2, 3}) world.Kill(id);
+TEST(RosterTest, ALeaderChangesNeitherRosterNorMembersBeforeItHasMigrated) {
+  RosterWorld world(sim::TestSeed(), kOldestRunningFormat - 1);
+  EXPECT_TRUE(absl::IsUnavailable(world.Change({{ChangeKind::kAddLearner, 4}})));
+  for (const uint64_t id : {1, 2, 3}) EXPECT_EQ(world.RosterOf(id), Roster());
 
-  ASSERT_TRUE(GoOnAlone(world.replicas[1]->files, world.options.dir, {.id = 5}).ok());
-  world.Start(1);
+  world.Leader()->machine.format_version = kOldestRunningFormat;
   world.Pass();
 
-  EXPECT_EQ(ReadRaftState(world.replicas[1]->files, world.options.dir).value().roster, Roster());
+  for (const uint64_t id : {1, 2, 3}) EXPECT_TRUE(world.RosterOf(id).ProvesMigration());
+}
+
+TEST(RosterTest, AnEmptyReplicaKnowsOfTheMigrationBeforeItAppliesItsFirstRecord) {
+  RosterWorld world(sim::TestSeed(), kOldestRunningFormat - 1);
+  ASSERT_TRUE(world.Leader()->AppendAndWait("old").ok());
+  for (const uint64_t id : {1, 2, 3}) world.Node(id).machine.format_version = kOldestRunningFormat;
+  world.copy_stores = false;
+  world.Start(4);
+  LogNode& leader = *world.Leader();
+  leader.shard().Post([&] { leader.log().ChangeMembers({{ChangeKind::kAddLearner, 4}}, [](const absl::Status&) {}); });
+
+  ASSERT_TRUE(world.scheduler.RunUntil([&] { return world.Node(4).Stats().last_index.value > 0; }, absl::Seconds(10)));
+
+  EXPECT_TRUE(world.RosterOf(4).ProvesMigration());
+}
+
+TEST(RosterTest, ARecoveryKeepsTheProofOfAMigrationAndInventsNone) {
+  for (const uint32_t format : {kOldestRunningFormat - 1, kOldestRunningFormat}) {
+    RosterWorld world(sim::TestSeed(), format);
+    for (const uint64_t id : {1, 2, 3}) world.Kill(id);
+
+    ASSERT_TRUE(GoOnAlone(world.replicas[1]->files, world.options.dir, {.id = 5}).ok());
+    ASSERT_TRUE(GoOnTogether(world.replicas[2]->files, world.options.dir, {2, 3}).ok());
+
+    for (const uint64_t id : {1, 2}) EXPECT_EQ(world.RosterOf(id).ProvesMigration(), format == kOldestRunningFormat);
+  }
 }
 
 TEST(RosterTest, ARetiredIdStaysRetiredThroughNewLeadersAndARecovery) {
-  RosterWorld world(sim::TestSeed(), kFormatWithIdentities);
+  RosterWorld world(sim::TestSeed());
   world.Start(4);
   ASSERT_EQ(world.Change({{ChangeKind::kAddLearner, 4}}), absl::OkStatus());
   ASSERT_EQ(world.Change({{ChangeKind::kAddVoter, 4}, {ChangeKind::kRemove, 1, /*retires=*/true}}), absl::OkStatus());

@@ -45,7 +45,7 @@ void ReplicaMetrics::ShowReplica(const log::ReplicaState& replica, LogIndex last
                 "1 while the writes of a replica take much longer than those of a majority, as its leader knows.",
                 {{"log", log_name_}, {"peer", peer}})
       .Set(replica.ailment == log::Ailment::kSlowDisk ? 1 : 0);
-  if (replica.disk.replica == 0) return;  // an earlier version says nothing
+  if (replica.disk.replica == 0) return;  // It has not reported yet.
   metrics_
       .AddGauge("fulmar_replication_disk_free_bytes", "Free space on the disk of a replica, as its leader knows.",
                 {{"log", log_name_}, {"peer", peer}})

@@ -284,6 +284,11 @@ TEST_F(ReplicationHandlerTest, MessagesOfAnotherLogOfTheSameNameEndTheStream) {
   for (const log::ReplicaMessage& message : two_.AwaitMessages(1)) EXPECT_EQ(message.raft, "right");
 }
 
+TEST_F(ReplicationHandlerTest, AProgramThatDoesNotKnowFormatVersion4IsRefusedWhateverTheLogHas) {
+  EXPECT_THAT(EndOf(Encode({.shard = "shard", .id = 1, .newest_format_version = 3}, MessageTo(2, "raft"))),
+              HasSubstr("9 the log of 'shard' needs format version 4, and the program of replica 1 knows versions up to 3"));
+}
+
 TEST_F(ReplicationHandlerTest, BytesThatAreNoMessageEndTheStream) { EXPECT_EQ(EndOf("\x0a\x7f"), "3 this is no message of a replica"); }
 
 TEST_F(ReplicationHandlerTest, AReplicaOfAnotherShardKeepsTryingWithoutHarm) {

@@ -14,6 +14,9 @@ using common::OutBytes;
 using common::SharedBytes;
 using wire::WireType;
 
+// Version 0.4.0 converts a copy of its index to the first format, unless the taker names a newer one.
+constexpr int64_t kStoreFormatForRelease040 = 3;
+
 // Of EntryPayload, but for the bytes themselves.
 std::string PayloadHead(const log::ReplicaPayload& payload) {
   std::string head;
@@ -176,8 +179,7 @@ std::vector<OutBytes> EncodeReplicaMessage(const Sender& from, log::ReplicaMessa
   write.NumberIfSet(6, message.log_begin_since.value);
   write.NumberIfSet(9, static_cast<int64_t>(from.log));
   if (message.disk.replica != 0) write.BytesIfSet(10, Bytes(message.disk));
-  write.NumberIfSet(11, message.store_format);
-  write.NumberIfSet(12, static_cast<int64_t>(message.older_replica));
+  write.Number(11, kStoreFormatForRelease040);
   write.NumberIfSet(13, message.offered_with_far.value);
   WriteHistory(14, message.standing.history, write);
   write.NumberIfSet(15, static_cast<int64_t>(message.standing.folder));
@@ -219,10 +221,6 @@ bool DecodeReplicaMessage(const SharedBytes& bytes, Sender& from, log::ReplicaMe
       case 10:
         if (in.Is(WireType::kBytes) && !DecodeDisk(in.bytes(), message.disk)) return false;
         break;
-      case 11:
-        if (in.Is(WireType::kVarint)) message.store_format = static_cast<uint32_t>(in.varint());
-        break;
-      case 12: Number(in, message.older_replica); break;
       case 13: Number(in, message.offered_with_far); break;
       case 14:
         if (in.Is(WireType::kBytes) && !ParseHistory(in.bytes(), message.standing.history)) return false;

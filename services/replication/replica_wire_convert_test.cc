@@ -33,8 +33,7 @@ class ReplicaWireTest : public ::testing::Test {
     message.set_log_begin(Number());
     message.set_log_begin_since(Number());
     message.set_log(static_cast<uint64_t>(Number()));
-    message.set_store_format(static_cast<uint32_t>(Number()));
-    message.set_older_replica(static_cast<uint64_t>(Number()));
+    message.set_store_format(3);
     message.set_offered_with_far(Number());
     message.set_newest_format_version(static_cast<uint32_t>(Number()));
     if (Below(2) == 0) {
@@ -101,8 +100,7 @@ v1::ReplicaMessage ToProto(const Sender& from, const log::ReplicaMessage& in) {
   out.set_log_begin_since(in.log_begin_since.value);
   out.set_log(from.log);
   out.set_newest_format_version(from.newest_format_version);
-  out.set_store_format(in.store_format);
-  out.set_older_replica(in.older_replica);
+  out.set_store_format(3);
   out.set_offered_with_far(in.offered_with_far.value);
   if (const History& history = in.standing.history; history != History()) {
     out.mutable_history()->set_id(history.id);
@@ -196,6 +194,7 @@ TEST_F(ReplicaWireTest, DamagedBytesAreTakenAsTheGeneratedParserTakesThem) {
     v1::ReplicaMessage expected;
     const bool is_message = expected.ParseFromString(bytes);
     expected.DiscardUnknownFields();
+    expected.set_store_format(3);  // Only version 0.4.0 reads it.
     if (expected.store_chunk().copy() == 0) expected.clear_store_chunk();
     if (expected.disk().replica() == 0) expected.clear_disk();
     if (expected.vitals().ByteSizeLong() == 0) expected.clear_vitals();

@@ -1,5 +1,6 @@
 #include "services/replication/replication_handler.h"
 
+#include <algorithm>
 #include <string_view>
 #include <utility>
 
@@ -37,9 +38,9 @@ class ReplicaStream final : public common::ServerReactor {
               absl::StrCat("this is replica ", handler_.id_, " of another log that is called '", handler_.shard_, "': two clusters have been mixed up (see server.data of both, and server.peers, or broker.replicas and broker.registries)")};
       FULMAR_LOG_EVERY(absl::Seconds(10), kError, "message_of_another_log",
                        {{"shard", handler_.shard_}, {"replica", from.id}, {"from", context().peer()}, {"effect", "it is refused"}});
-    } else if (const uint32_t version = handler_.format_version_(), newest = FormatVersionOf(from.newest_format_version); newest < version) {
-      end_ = {grpc::StatusCode::FAILED_PRECONDITION, absl::StrCat("the log of '", handler_.shard_, "' has format version ", version, ", and the program of replica ", from.id,
-                                                                  " knows versions up to ", newest, ": start it with the newer program")};
+    } else if (const uint32_t version = std::max(handler_.format_version_(), kOldestRunningFormat); from.newest_format_version < version) {
+      end_ = {grpc::StatusCode::FAILED_PRECONDITION, absl::StrCat("the log of '", handler_.shard_, "' needs format version ", version, ", and the program of replica ", from.id,
+                                                                  " knows versions up to ", std::max(from.newest_format_version, kFirstFormatVersion), ": start it with the newer program")};
       FULMAR_LOG_EVERY(absl::Seconds(10), kError, "replica_too_old", {{"shard", handler_.shard_}, {"replica", from.id}, {"why", end_.error_message()}});
     } else if (const absl::Status allowed = context().caller().CheckService(context().Header(":path")); !allowed.ok()) {
       end_ = {grpc::StatusCode::PERMISSION_DENIED, std::string(allowed.message())};  // his right was withdrawn

@@ -30,7 +30,7 @@ class ReplicationHandler final : public common::RpcService {
   // `id`: of the replica here. `log`: as in ReplicaTransport::Options.
   ReplicationHandler(std::string shard, uint64_t id, common::Metrics& metrics, Deliver deliver, std::function<uint64_t()> log = nullptr);
 
-  // Says the format version of the log here, on the server's loop. Programs that do not know it are refused. Before the server serves.
+  // Says the format version of the log here, on the server's loop. Programs that do not know it, or kOldestRunningFormat, are refused. Before the server serves.
   void AskFormatBy(std::function<uint32_t()> format_version) { format_version_ = std::move(format_version); }
 
   // Ends the streams, which would keep the server from shutting down, and takes no further ones. To be called when the log has stopped, which

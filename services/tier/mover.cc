@@ -59,7 +59,7 @@ absl::Status Mover::Work(const LogState& log) {
   for (const Segment& segment : segments_) {
     if (segment.moved || (!segment.closed && began < next_upload_) || clock_.Steady() > began + kLongestUploads)
       continue;
-    FULMAR_RETURN_IF_ERROR(Upload(segment, std::min(segment.end, log.applied)));
+    FULMAR_RETURN_IF_ERROR(ReportIfDamaged(segment, Upload(segment, std::min(segment.end, log.applied))));
     if (!segment.closed) next_upload_ = began + options_.upload_interval;
   }
   absl::Status status = MoveOut(log);
@@ -187,6 +187,11 @@ absl::Status Mover::Upload(const Segment& segment, int64_t until) {
   return absl::OkStatus();
 }
 
+absl::Status Mover::ReportIfDamaged(const Segment& segment, absl::Status status) const {
+  if (absl::IsDataLoss(status)) options_.on_damage({segment.begin});
+  return status;
+}
+
 absl::Status Mover::UploadPiece(const common::File& file, log::FrameScanner& scanner, const std::string& shard,
                                 int64_t until) {
   const log::LogCursor begin = scanner.cursor();
@@ -219,7 +224,7 @@ absl::Status Mover::MoveOut(const LogState& log) {
     options_.on_moved(segment.end);
     const absl::Status moved = files_.MoveOut(log::SegmentPath(options_.dir, {segment.begin}), segment.end, pieces_);
     if (!absl::IsDataLoss(moved)) FULMAR_RETURN_IF_ERROR(moved);
-    status.Update(moved);
+    status.Update(ReportIfDamaged(segment, moved));
     segment.moved = moved.ok();
     if (segment.moved) bytes_.local -= segment.end - segment.begin;
   }

@@ -32,6 +32,7 @@ class Mover {
     absl::Duration upload_interval;  // of the open segment
     int64_t piece_bytes = 16 << 20;
     std::function<void(int64_t end)> on_moved = [](int64_t) {};  // at the latest when a segment is only in the storage
+    std::function<void(LogPosition segment)> on_damage = [](LogPosition) {};  // A read of it has met damage.
   };
   struct LogState {
     bool leads = false;
@@ -76,6 +77,8 @@ class Mover {
   absl::Status ListPieces(absl::Duration if_older);
   absl::Status CheckHistory(const LogState& log) const;
   absl::Status Upload(const Segment& segment, int64_t until);
+  // Returns `status`, which is that of a read of the segment.
+  absl::Status ReportIfDamaged(const Segment& segment, absl::Status status) const;
   absl::Status UploadPiece(const common::File& file, log::FrameScanner& scanner, const std::string& shard,
                            int64_t until);
   absl::Status MoveOut(const LogState& log);

@@ -106,12 +106,14 @@ class MoverTest : public testing::Test {
   MoverTest() {
     group.options.max_message_bytes = 8 << 10;
     group.files_of = [this](uint64_t id, sim::SimFiles& disk) -> common::Files& {
+      const auto report = [this, id](LogPosition segment) { group.Node(id).damage_reports.Report(segment); };
       const Mover::Options options{.dir = group.options.dir,
                                    .folder = folder,
                                    .replica = id,
                                    .segment_bytes = group.options.segment_bytes,
                                    .upload_interval = absl::Seconds(1),
-                                   .piece_bytes = 6000};
+                                   .piece_bytes = 6000,
+                                   .on_damage = report};
       return (processes[id] = std::make_unique<Process>(options, disk, objects, group.clock))->files;
     };
     group.far_segments_of = [this](uint64_t id) { return older.contains(id) ? nullptr : &processes[id]->copies; };
@@ -188,6 +190,23 @@ TEST_F(MoverTest, EachByteIsUploadedOnceAndEveryReplicaReadsItsOwnSegmentsBack) 
     ExpectWhole(RecordsIn(process->files, group.options.dir));
   }
   EXPECT_EQ(uploaded, group.AwaitLeader()->Stats().end.value);
+  ExpectWhole(Restored());
+}
+
+TEST_F(MoverTest, DamageThatAnUploadOrAMoveMeetsIsRepairedAndTheNextRoundsGoOn) {
+  Append(100);
+  const uint64_t leader = Leader(), follower = leader % 3 + 1;
+
+  for (const uint64_t id : {leader, follower}) {
+    const std::string path = log::SegmentPath(group.options.dir, group.Node(id).Segments().at(1).base);
+    group.replicas[id]->files.FlipBit(path, log::kSegmentHeaderBytes + 2000, 1);
+    EXPECT_TRUE(absl::IsDataLoss(Round(id))) << id;
+    group.scheduler.RunFor(absl::Seconds(5));
+
+    EXPECT_EQ(Round(id), absl::OkStatus());
+    EXPECT_EQ(group.Node(id).Stats().repairs, 1U);
+  }
+  Settle();
   ExpectWhole(Restored());
 }
 

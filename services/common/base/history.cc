@@ -22,11 +22,6 @@ bool IsRestored(const Epoch& epoch) { return FirstTermOf(epoch) != Term(); }
 
 bool IsBeforeRestore(Term then, const Epoch& now) { return then < FirstTermOf(now); }
 
-bool MayBeJustRestored(const Epoch& epoch) {
-  constexpr int64_t kFirstTerms = 10;
-  return epoch.history.first_term != Term() || (IsRestored(epoch) && epoch.term.value % kTermsOfHistory <= kFirstTerms);
-}
-
 bool WasRestoredSince(const Epoch& then, const Epoch& now) {
   if (!IsRestored(now) || IsParentOf(now.history, then.history)) return false;
   if (now.history.first_term != Term() && now.history.id != 0 && then.history.id != 0)

@@ -32,8 +32,6 @@ struct Epoch {
 bool IsRestored(const Epoch& epoch);
 // Whether what a log has from the term `then` is older than its last restore or recovery.
 bool IsBeforeRestore(Term then, const Epoch& now);
-// False if the history is known to be older than some hours, or was not restored.
-bool MayBeJustRestored(const Epoch& epoch);
 // Whether a log that was seen `then` has been restored or recovered since. A return to the parent is no restore.
 bool WasRestoredSince(const Epoch& then, const Epoch& now);
 

@@ -56,8 +56,6 @@ TEST(HistoryTest, OlderFormatsAreJudgedByTheirTerms) {
   EXPECT_FALSE(IsRestored(Later(kOriginal, 900'000)));
   EXPECT_EQ(KinshipOf(restored, kOriginal), Kinship::kLater);
   EXPECT_EQ(KinshipOf(Later(restored, 9'999), restored), Kinship::kSame);
-  EXPECT_TRUE(MayBeJustRestored(Later(restored, 10)));
-  EXPECT_FALSE(MayBeJustRestored(Later(restored, 11)));
 }
 
 TEST(HistoryTest, TwoRestoresInARowDoNotLeadToTheTermsOfAThird) {

@@ -46,7 +46,7 @@ enum class Symptom : uint8_t {
   kWrongClock,
 };
 
-// What a replica has measured of itself. Earlier versions say nothing, and count as well.
+// What a replica has measured of itself. Version 0.4.0 says nothing, and counts as well.
 struct Vitals {
   uint64_t replica = 0;            // 0: nothing is said
   absl::Duration write_time = {};  // of its slowest recent write

@@ -18,7 +18,7 @@ struct ReplicaPayload {
   Term term;
   LogPosition position;  // of its first byte, the same on all replicas; the checksums of its records depend on it
   common::SharedBytes bytes;
-  std::optional<uint32_t> checksum = std::nullopt;  // ChecksumAt() of format/frame.h; earlier versions send none
+  std::optional<uint32_t> checksum = std::nullopt;  // ChecksumAt() of format/frame.h; without it, the receiver verifies each record
 };
 
 // Of a copy of the leader's store for a replica whose log begins anew: the question for a chunk of it, or the chunk.
@@ -28,7 +28,7 @@ struct StoreChunk {
   uint64_t asked_by = 0;  // the replica that asks; 0: this is an answer
   bool far_segments = false;  // it asks for the references to those (far_segments.h), not for the store
   // Not 0: it asks for the frames from this entry on, which are damaged at the asker, or has them as its rows (replicas/repairer.h).
-  // Its number is 0 then, so that earlier versions ignore it.
+  // Its number is 0 then, so that version 0.4.0 ignores it.
   LogIndex frames_from;
   LogPosition frames_at;  // of that entry
   // Of answers:
@@ -46,7 +46,7 @@ struct DiskReport {
   uint64_t kept_bytes = 0;  // of the free ones, for cleaning; not sent, because all replicas keep about as much
 };
 
-// Who sends a message, and what it knows of the members (format/roster.h). Earlier versions say zeros.
+// Who sends a message, and what it knows of the members (format/roster.h).
 struct Standing {
   History history;
   uint64_t folder = 0;
@@ -71,10 +71,6 @@ struct ReplicaMessage {
   DiskReport disk;
   // With one, nothing of Raft is in the message.
   StoreChunk store_chunk;
-  // The newest format of the store that the sender takes. Earlier versions say 0, and take 1.
-  uint32_t store_format = 0;
-  // Of a leader: a member that is not known to take that format; 0: all do.
-  uint64_t older_replica = 0;
   // Of an offer to begin anew, from a leader that gives references to its far segments: what it had applied. Else 0.
   LogIndex offered_with_far;
   Standing standing;

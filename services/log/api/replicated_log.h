@@ -109,10 +109,8 @@ class StateMachine {
   virtual void Forget(absl::AnyInvocable<void() &&> done) = 0;
   // What was applied, for such a replica: so it need not do that again. Null: it has to. Leaders only.
   virtual std::unique_ptr<StoreReader> ReadStore() { return nullptr; }
-  // The newest format in which this replica takes a store. Cheap.
-  virtual uint32_t NewestStoreFormat() const { return 1; }
-  // The format version of what was applied. Cheap.
-  virtual uint32_t FormatVersion() const { return kFirstFormatVersion; }
+  // The format version of what was applied. Below kOldestRunningFormat, a leader changes neither members nor roster. Cheap.
+  virtual uint32_t FormatVersion() const { return kNewestFormatVersion; }
   // The other end, on that replica, after Forget(). Null: Apply() gets every entry.
   virtual std::unique_ptr<StoreWriter> WriteStore() { return nullptr; }
   // The writer has finished: the store knows the log up to `applied`, and Apply() goes on behind that.
@@ -143,6 +141,7 @@ struct LogOptions {
   Watermarks watermarks;
   uint64_t room_to_lead = 0;             // a leader with fewer free bytes hands over to replicas that have room; 0: it never does
   bool keeps_room_to_clean = false;      // user records stop while the state machine can still copy a whole segment forward
+  bool may_migrate = false;              // its leader may raise an old format version (migration.h)
   // Times never go back, unless the last entry has this one, in seconds since 1970. Then a new leader goes on with its clock.
   int64_t wrong_time = 0;
   absl::Duration async_flush_interval = absl::Milliseconds(20);
@@ -178,8 +177,6 @@ struct ReplicaGroup {
   bool following = false;  // another one leads, and this one lacks little of what that has applied: it could take over
   std::vector<ReplicaState> replicas;  // by id; what is said of others is true on the leader only
   bool changing = false;               // a change of members is under way
-  // A member that is not known to take this one's NewestStoreFormat(); 0: all do. Nullopt: no leader has said it.
-  std::optional<uint64_t> older_replica;
   uint64_t successor = 0;  // on the leader: the fittest of the other voters that take part; 0: none does
 };
 
@@ -187,7 +184,7 @@ struct MemberChange {
   enum class Kind : uint8_t { kAddLearner, kAddVoter, kRemove };  // a voter that is added as a learner becomes one
   Kind kind = Kind::kAddLearner;
   uint64_t id = 0;
-  bool retires = false;  // with kRemove, from format version 4 on: no member gets this id again
+  bool retires = false;  // with kRemove: no member gets this id again
 };
 
 struct LogStats {
@@ -203,6 +200,7 @@ struct LogStats {
   uint64_t free_for_users = INT64_MAX;   // what user records can still take, as of the last second
   bool space_exhausted = false;
   absl::Status shortage;  // not OK: a write waits for file descriptors or memory, and user records are refused
+  absl::Status no_new_segment;  // not OK: something other than a full disk or a shortage keeps the log in its open segment
   bool space_low = false;  // below Watermarks::warn
   absl::Status space;  // why user records are refused, when disks are full: this replica's, or those of too many others
   absl::Status fault;  // OK unless poisoned
@@ -229,6 +227,21 @@ struct FarReader {
   std::atomic<int64_t> room{INT64_MAX};
 };
 
+// Others read the files of a log too, such as an upload or a backup. If they meet damage, the log checks that segment at
+// its next tick, and repairs it. A report may displace an earlier one, whose reader meets its damage again. Any thread.
+class DamageReports {
+ public:
+  void Report(LogPosition position) { position_ = position.value; }
+  std::optional<LogPosition> Take() {
+    const int64_t position = position_.exchange(kNone);
+    return position == kNone ? std::nullopt : std::optional(LogPosition{position});
+  }
+
+ private:
+  static constexpr int64_t kNone = -1;
+  std::atomic<int64_t> position_ = kNone;
+};
+
 // What a log and its state machine borrow of the process; all of it outlives them.
 struct LogEnv {
   common::Files& files;
@@ -242,6 +255,7 @@ struct LogEnv {
   // For small writes, which then need no turn of `writer`. Its writes are done before the log has stopped.
   common::AsyncWrites* async = nullptr;
   FarReader* far = nullptr;
+  DamageReports* damage_reports = nullptr;
 
   common::Executor& ReaderOf(LogPosition segment) const { return far != nullptr && segment.value < far->below ? far->executor : reader; }
 };
@@ -305,10 +319,10 @@ class ReplicatedLog {
   virtual void Step(ReplicaMessage message) = 0;
   virtual ReplicaGroup Replicas() const = 0;
   virtual const History& history() const = 0;
-  // From format version 4 on, a leader soon stores this cluster in its history. Callers repeat it until history() has it.
+  // A leader soon stores this cluster in its history. Callers repeat it until history() has it.
   virtual void JoinCluster(uint64_t cluster) = 0;
   // Several changes take effect together. `done` on the shard executor when they have, or never will.
-  // Errors: Unavailable (not the leader, or an earlier change is under way), InvalidArgument (no such change can be made),
+  // Errors: Unavailable (not the leader, not migrated, or a change is under way), InvalidArgument (no such change can be made),
   //         FailedPrecondition (a learner that lags too far to vote), AlreadyExists (a retired id), Aborted (lost leadership: it may or may not happen).
   virtual void ChangeMembers(std::vector<MemberChange> changes, absl::AnyInvocable<void(absl::Status) &&> done) = 0;
   // Asks the voter `id` to lead as soon as it has everything. What comes of it is seen by OnFollower(); without it, this replica goes on.

@@ -2,7 +2,6 @@
 #define FULMAR_LOG_STORE_COPY_H_
 
 #include <cstddef>
-#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -21,8 +20,6 @@ class StoreReader {
     std::string bytes;
     bool last = false;
   };
-  // Called before the first Next(), with the newest format that the other replica takes.
-  virtual void LimitFormat(uint32_t /*format*/) {}
   // About `bytes` more, and at least one row if there is one. Errors: DataLoss (the store is damaged: nobody may have a copy of it).
   virtual absl::StatusOr<Rows> Next(size_t bytes) = 0;
 };

@@ -13,7 +13,7 @@
 
 namespace fulmar::log {
 
-// Who a log and its members are, beyond their ids. From format version 4 on, each change of members has all of it.
+// Who a log and its members are, beyond their ids. Since format version 4, each change of members has all of it.
 struct Roster {
   // A restore draws its id. Otherwise, the first leader of that format does.
   History history = {};
@@ -21,6 +21,10 @@ struct Roster {
   std::map<uint64_t, uint64_t> folders = {};
   // No member gets these ids again.
   std::set<uint64_t> retired = {};
+
+  // Whether the log is known to have format version 4 or later, however little of it this replica has applied. Only a
+  // leader of such a log binds folders, and only its history can become a parent.
+  bool ProvesMigration() const { return !folders.empty() || history.parent != 0; }
   friend bool operator==(const Roster&, const Roster&) = default;
 };
 

@@ -113,7 +113,7 @@ int64_t FindTwin(const LeaderClaim& leader, const std::deque<EntryMeta>& tail) {
   return 0;
 }
 
-// For leaders of earlier versions, which send no links.
+// A leader sends no link if the entry before has left its memory, so the positions are compared too.
 bool Contradicts(const ReplicaPayload& payload, const LogCursor& applied) {
   if (payload.index == applied.next_index)
     return payload.position.value - static_cast<int64_t>(kFrameHeaderBytes) != applied.position.value;

@@ -30,7 +30,7 @@ class ReplicaDisks : private OwnedTasks {
   const absl::Status& watermark() const { return watermark_; }
   void Hear(const DiskReport& report) { others_[report.replica] = report; }
   void ForgetOthers() { others_.clear(); }
-  // `replica` is 0 when nothing is known: an earlier version says nothing.
+  // `replica` is 0 when nothing is known.
   DiskReport Of(uint64_t id) const;
 
   // Of a leader whose own disk has space: OK when a majority of `voters` can store entries. Else the error names the

@@ -82,7 +82,7 @@ std::optional<BeginOffer> SegmentIntake::Accept(const RaftSnapshot& snapshot) {
 
 void SegmentIntake::Begin(uint64_t leader, Term term, LogIndex offered) {
   auto headers = std::make_shared<std::vector<SegmentHeader>>();
-  auto taker = std::make_unique<StoreTaker>(env_, options_.node_id, leader, StoreTaker::Wanted{.far_segments = true},
+  auto taker = std::make_unique<StoreTaker>(env_, options_.node_id, leader, StoreTaker::Wanted::kFarSegments,
                                             env_.far->segments->Take(headers), [this] { GoOn(); });
   changed_.reset();
   attempt_ = Attempt{

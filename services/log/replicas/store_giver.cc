@@ -18,13 +18,12 @@ constexpr absl::Duration kIdle = absl::Seconds(10);
 StoreGiver::StoreGiver(const ReplicatedLog::Env& env, StateMachine& machine, int64_t bytes_per_second, absl::AnyInvocable<void()> on_idle)
     : OwnedTasks(env.shard), env_(env), machine_(machine), bytes_per_second_(bytes_per_second), on_idle_(std::move(on_idle)) {}
 
-void StoreGiver::OnAsk(const StoreChunk& ask, uint32_t format, LogIndex applied) {
+void StoreGiver::OnAsk(const StoreChunk& ask, LogIndex applied) {
   auto found = copies_.find(ask.asked_by);
   if (found == copies_.end() || found->second.id != ask.copy) {
     if (ask.number != 1) return;  // of a copy that was forgotten here: its taker will notice
     std::shared_ptr<StoreReader> reader = ask.far_segments ? env_.far->segments->Give(ask.asked_by) : machine_.ReadStore();
     if (reader == nullptr) return;
-    reader->LimitFormat(format);
     found = copies_.insert_or_assign(ask.asked_by, Copy{.id = ask.copy, .applied = applied, .reader = std::move(reader)}).first;
   }
   Copy& copy = found->second;

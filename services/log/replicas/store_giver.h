@@ -20,8 +20,8 @@ class StoreGiver : private OwnedTasks {
   // `on_idle`: busy() may have become false.
   StoreGiver(const ReplicatedLog::Env& env, StateMachine& machine, int64_t bytes_per_second, absl::AnyInvocable<void()> on_idle);
 
-  // `format`: the newest that the asking replica takes. `applied`: up to where the store knows the log now.
-  void OnAsk(const StoreChunk& ask, uint32_t format, LogIndex applied);
+  // `applied`: up to where the store knows the log now.
+  void OnAsk(const StoreChunk& ask, LogIndex applied);
   // To be called now and then.
   void ForgetIdle();
   void ForgetAll() { copies_.clear(); }

@@ -15,8 +15,7 @@ void StoreIntake::Take(LogIndex begin, uint64_t leader) {
   if (leader == 0 || leader == options_.node_id || stopped_) return;
   std::unique_ptr<StoreWriter> writer = machine_.WriteStore();
   if (writer == nullptr) return;
-  taker_ = std::make_unique<StoreTaker>(env_, options_.node_id, leader,
-                                        StoreTaker::Wanted{.format = machine_.NewestStoreFormat()}, std::move(writer),
+  taker_ = std::make_unique<StoreTaker>(env_, options_.node_id, leader, StoreTaker::Wanted::kStore, std::move(writer),
                                         [this] { events_.on_change(); });
 }
 

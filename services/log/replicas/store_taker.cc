@@ -20,7 +20,7 @@ StoreTaker::StoreTaker(const ReplicatedLog::Env& env, uint64_t own_id, uint64_t 
       leader_(leader),
       id_(env.random.Next() | 1),
       wanted_(wanted),
-      worker_(wanted.far_segments ? env.far->executor : env.reader),
+      worker_(wanted == Wanted::kFarSegments ? env.far->executor : env.reader),
       writer_(std::move(writer)),
       on_change_(std::move(on_change)) {
   AskForNext();
@@ -33,7 +33,7 @@ void StoreTaker::AskForNext() {
 
 void StoreTaker::Ask() {
   asked_at_ = env_.clock.Steady();
-  env_.transport->Send({.to = leader_, .store_chunk = {.copy = id_, .number = taken_ + 1, .asked_by = own_id_, .far_segments = wanted_.far_segments}, .store_format = wanted_.format});
+  env_.transport->Send({.to = leader_, .store_chunk = {.copy = id_, .number = taken_ + 1, .asked_by = own_id_, .far_segments = wanted_ == Wanted::kFarSegments}});
 }
 
 void StoreTaker::Tick() {

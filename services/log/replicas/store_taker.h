@@ -14,13 +14,10 @@
 namespace fulmar::log {
 
 // The other end: one copy of the leader's store on its way to this replica. Asks for a chunk as soon as there is room for it, again when no answer
-// comes, and fails when none comes for long: a leader of an older version knows no copies. Threads: the shard.
+// comes, and fails when none comes for long. Threads: the shard.
 class StoreTaker : private OwnedTasks {
  public:
-  struct Wanted {
-    uint32_t format = 0;        // the newest that the writer takes
-    bool far_segments = false;  // the references to those, instead of the store
-  };
+  enum class Wanted : uint8_t { kStore, kFarSegments };  // Of far segments, it takes only the references.
   // `on_change`: something below may have changed.
   StoreTaker(const ReplicatedLog::Env& env, uint64_t own_id, uint64_t leader, Wanted wanted, std::unique_ptr<StoreWriter> writer,
              absl::AnyInvocable<void()> on_change);

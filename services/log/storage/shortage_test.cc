@@ -1,5 +1,6 @@
-// A process that gets no file descriptors or no memory for a while.
+// A process that gets no file descriptors or no memory for a while, or no right to make files.
 #include <cerrno>
+#include <cstring>
 #include <memory>
 #include <string>
 #include <vector>
@@ -8,11 +9,13 @@
 #include "gtest/gtest.h"
 #include "services/common/base/status_fields.h"
 #include "services/common/sim/test_seed.h"
+#include "services/log/api/log_health.h"
 #include "services/log/testing/log_test_node.h"
 
 namespace fulmar::log {
 namespace {
 
+using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
 class ShortageTest : public ::testing::TestWithParam<int> {
@@ -112,6 +115,26 @@ TEST_P(ShortageTest, ALogThatWaitsCanBeStoppedAndReportsNoFault) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Errors, ShortageTest, ::testing::Values(EMFILE, ENFILE, ENOMEM));
+
+class ForbiddenFolderTest : public ShortageTest {};
+
+TEST_P(ForbiddenFolderTest, ItIsNamedAndNotTakenForAFullDiskWhileTheOpenSegmentGrows) {
+  for (int nth = 1; nth <= 20; ++nth) files_.FailNth(sim::FileOp::kOpen, nth, ".tmp", GetParam());
+
+  for (int i = 9; i < 20; ++i) ASSERT_EQ(node_->AppendAndWait(BodyOf(i, 8000)).status(), absl::OkStatus());
+
+  const LogStats stats = node_->Stats();
+  EXPECT_FALSE(stats.space_exhausted);
+  EXPECT_EQ(stats.space, absl::OkStatus());
+  EXPECT_THAT(HealthWithLog(absl::OkStatus(), stats, Serves::kYes).message(), HasSubstr(std::strerror(GetParam())));
+  scheduler_.RunFor(absl::Minutes(1));
+  EXPECT_EQ(HealthWithLog(absl::OkStatus(), node_->Stats(), Serves::kYes), absl::OkStatus());
+  ASSERT_TRUE(node_->AppendAndWait(BodyOf(20, 8000)).ok());
+  EXPECT_EQ(node_->Segments().size(), 3U);
+  ExpectWellAndDurable();
+}
+
+INSTANTIATE_TEST_SUITE_P(Errors, ForbiddenFolderTest, ::testing::Values(EACCES, EPERM));
 
 }  // namespace
 }  // namespace fulmar::log

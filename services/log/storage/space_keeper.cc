@@ -154,22 +154,29 @@ void SpaceKeeper::OnMade(absl::StatusOr<SpareFile> spare) {
   maker_.reset();
   looked_ = true;
   spare_failed_ = !spare.ok();
-  spare_waits_ = IsShortage(spare.status());
+  spare_waits_ = false;
+  no_new_segment_ = absl::OkStatus();
   if (spare.ok()) {
     free_bytes_ -= std::min(free_bytes_, spare->file_bytes);
     spares_.push_back(*spare);
-  } else if (spare_waits_) {
-    LogShortage(options_, spare.status());
-    RetryLater();
   } else if (absl::IsDataLoss(spare.status())) {
     events_.on_fault(spare.status());
   } else if (!absl::IsCancelled(spare.status()) && spares_.size() < WantedSpares()) {
-    // As long as there is no spare, what is left of the open segment is kept for internal records.
-    SetExhausted(true);
-    RetryLater();
+    OnNoSpare(spare.status());
   }
   Maintain();
   events_.on_change();
+}
+
+void SpaceKeeper::OnNoSpare(const absl::Status& why) {
+  RetryLater();
+  // As long as there is no spare, what is left of the open segment is kept for internal records.
+  if (absl::IsResourceExhausted(why)) return SetExhausted(true);
+  spare_waits_ = true;
+  if (IsShortage(why)) return LogShortage(options_, why);
+  no_new_segment_ = absl::FailedPreconditionError(absl::StrCat(
+      "the log of '", options_.shard_name, "' cannot make a new segment, so its open one grows: ", why.message()));
+  FULMAR_LOG_EVERY(absl::Seconds(10), kError, "segment_not_made", {{"shard", options_.shard_name}, {"error", why}});
 }
 
 void SpaceKeeper::OnWriteEnded(const absl::Status& status) {

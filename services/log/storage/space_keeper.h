@@ -56,8 +56,11 @@ class SpaceKeeper : private OwnedTasks {
   bool may_grow() const { return !exhausted_ && looked_; }
   // A write found no space.
   void OnNoSpace() { SetExhausted(true); }
-  // Whether a shortage keeps a spare from being made. The open segment then grows, which needs no descriptor.
+  // Whether something other than a full disk keeps a spare from being made. The open segment then grows, which needs
+  // neither a descriptor nor a right to the folder.
   bool spare_waits() const { return spare_waits_; }
+  // Not OK: that cause is no shortage, so an operator has to remove it.
+  const absl::Status& no_new_segment() const { return no_new_segment_; }
   // A write has ended like this, and is repeated if the disk was full or there was a shortage.
   void OnWriteEnded(const absl::Status& status);
   // Not OK: a write waits for the end of a shortage. TooManyRequests, with the reason kShortage.
@@ -90,6 +93,7 @@ class SpaceKeeper : private OwnedTasks {
   bool IsUrgent(SpareMaker::Progress progress) const;
   bool AreZerosWorthIt() const;
   void OnMade(absl::StatusOr<SpareFile> spare);
+  void OnNoSpare(const absl::Status& why);
   void SetExhausted(bool exhausted);
   void RetryLater();
   bool IsRecyclable(uint64_t file_bytes) const;
@@ -115,7 +119,7 @@ class SpaceKeeper : private OwnedTasks {
   uint64_t free_bytes_ = 0;    // of the disk, without the spares; as of the last look
   bool spare_failed_ = false;  // no further attempt is made before the timer
   bool spare_waits_ = false;
-  absl::Status shortage_;
+  absl::Status shortage_, no_new_segment_;
   common::Executor::TimerId retry_timer_ = 0;
   std::deque<RecoveredSegment> doomed_;
   std::optional<SpareFile> recycled_as_;  // what the first of them is being turned into

@@ -58,7 +58,7 @@ class LogGroup {
   LogOptions options;
   common::Clock* clock_of_processes = &clock;
   bool copy_stores = true;  // by replicas that begin to live from now on
-  uint32_t format_version = kFirstFormatVersion;  // likewise
+  uint32_t format_version = kNewestFormatVersion;  // likewise
   bool drop_store_chunks = false;
   // Sees each message as it leaves, and may change it.
   std::function<bool(uint64_t from, ReplicaMessage& message)> is_lost = [](uint64_t, ReplicaMessage&) { return false; };

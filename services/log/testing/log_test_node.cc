@@ -127,7 +127,7 @@ absl::Status LogNode::Open(AppliedPoint applied) {
   far_.segments = far_segments;
   absl::StatusOr<std::unique_ptr<ReplicatedLog>> log = ReplicatedLog::Open(
       options_,
-      {files_, *clock, random_, *shard_, slow_writer_, *reader_, nullptr, transport_, small_writes_async ? &async_ : nullptr, &far_}, machine, applied);
+      {files_, *clock, random_, *shard_, slow_writer_, *reader_, nullptr, transport_, small_writes_async ? &async_ : nullptr, &far_, &damage_reports}, machine, applied);
   if (!log.ok()) return log.status();
   log_ = *std::move(log);
   return absl::OkStatus();

@@ -60,7 +60,7 @@ class RecordingMachine : public StateMachine {
   int stores_taken = 0;
   bool takes_entries = true;
   bool prepares_for_ever = false;  // for a handover
-  uint32_t format_version = kFirstFormatVersion;
+  uint32_t format_version = kNewestFormatVersion;
   absl::Status takes_user_records;
 
  private:
@@ -123,6 +123,7 @@ class LogNode {
 
   RecordingMachine machine;  // of this life
   WriteTime write_time;
+  DamageReports damage_reports;
   // From the next Open() on:
   bool small_writes_async = true;
   FarSegments* far_segments = nullptr;
