@@ -14,8 +14,8 @@ fulmar_library(fulmar_commands COLD EXCEPTIONS
 
 # The wiring of the servers; no rule of the system is decided here.
 fulmar_executable(fulmar
-  SRCS config/budgets.cc config/client_memory.cc nodes/drains_file.cc nodes/node_care.cc nodes/node_index.cc nodes/nodes.cc nodes/shard_metrics.cc nodes/shard_tier.cc process/allocator.cc process/backup_notes.cc process/channels.cc process/library_log.cc
-       process/process.cc process/replica_link.cc process/rpc_rights.cc process/watchdog.cc process/zone.cc roles/admin_services.cc roles/broker_parts.cc
+  SRCS config/budgets.cc config/client_memory.cc nodes/drains_file.cc nodes/node_care.cc nodes/node_index.cc nodes/nodes.cc nodes/old_data.cc nodes/shard_metrics.cc nodes/shard_tier.cc process/allocator.cc process/backup_notes.cc process/channels.cc process/library_log.cc
+       process/process.cc process/replica_link.cc process/rpc_rights.cc process/watchdog.cc process/zone.cc roles/admin_services.cc roles/certificate_reader.cc roles/broker_parts.cc
        roles/broker_role.cc roles/classic_edge.cc roles/classic_facts.cc roles/classic_registry.cc roles/client_connections.cc roles/console_port.cc roles/fence.cc roles/insight_services.cc
        roles/log_care.cc roles/lost_redrives.cc roles/message_calls.cc roles/offset_role.cc roles/offset_watch.cc roles/registry_parts.cc roles/registry_role.cc roles/restored_replica.cc roles/roles.cc roles/services.cc
        roles/shard_watch.cc roles/announced_registries.cc roles/cluster_members.cc roles/replica_calls.cc roles/standalone_role.cc roles/symptom_watch.cc roles/throwaway.cc process/temporary_folder.cc
@@ -27,5 +27,5 @@ fulmar_executable(fulmar-archive COLD
   DEPS fulmar_archive fulmar_config fulmar_http1 CLI11::CLI11)
 
 fulmar_test(fulmar_main_test
-  SRCS config/budgets.cc config/budgets_test.cc config/client_memory.cc nodes/drains_file.cc nodes/node_care.cc nodes/node_index.cc nodes/nodes.cc nodes/nodes_test.cc config/replicas.cc config/replicas_test.cc nodes/shard_metrics.cc nodes/shard_tier.cc process/watchdog.cc process/watchdog_test.cc
-  DEPS fulmar_tier fulmar_broker fulmar_members fulmar_offset fulmar_registry fulmar_replication fulmar_grpc_server)
+  SRCS config/budgets.cc config/budgets_test.cc config/client_memory.cc nodes/drains_file.cc nodes/node_care.cc nodes/node_index.cc nodes/nodes.cc nodes/old_data.cc nodes/nodes_test.cc nodes/old_data_test.cc config/replicas.cc config/replicas_test.cc nodes/shard_metrics.cc nodes/shard_tier.cc process/watchdog.cc process/watchdog_test.cc
+  DEPS fulmar_backup fulmar_log_test_node fulmar_tier fulmar_broker fulmar_members fulmar_offset fulmar_registry fulmar_replication fulmar_grpc_server)

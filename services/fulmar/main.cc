@@ -34,6 +34,7 @@
 #include "services/fulmar/config/rocketmq_settings.h"
 #include "services/fulmar/config/exec_beside.h"
 #include "services/fulmar/nodes/nodes.h"
+#include "services/fulmar/nodes/old_data.h"
 #include "services/fulmar/process/allocator.h"
 #include "services/fulmar/process/last_words.h"
 #include "services/fulmar/process/library_log.h"
@@ -55,6 +56,7 @@ constexpr int kUsage = 2;
 struct RoleArguments {
   std::optional<std::string> listen, metrics, data, advertise, peers;  // an empty text is a value, too: --metrics ""
   std::string config;
+  bool migrate = false;
 };
 
 void AddRoleOptions(CLI::App& role, const std::shared_ptr<RoleArguments>& arguments) {
@@ -63,6 +65,7 @@ void AddRoleOptions(CLI::App& role, const std::shared_ptr<RoleArguments>& argume
   role.add_option("--data", arguments->data, "Folder for all data (server.data)");
   role.add_option("--advertise", arguments->advertise, "Address at which clients and other servers reach this process, HOST:PORT (server.advertise)");
   role.add_option("--peers", arguments->peers, "All standalone servers of a cluster, 1@HOST:PORT,2@HOST:PORT,3@HOST:PORT (server.peers)");
+  role.add_flag("--migrate", arguments->migrate, "Migrate data of a format version below 4; stop all servers first (server.migrate)");
   role.add_option("--config", arguments->config, "Configuration file (YAML), by default $FULMAR_CONFIG; see fulmar config --describe")->check(CLI::ExistingFile);
   role.allow_extras();
   role.footer("You can also set each key of the configuration as a flag, such as --broker.log.segment_bytes=64MiB, or as an environment\n"
@@ -78,6 +81,7 @@ std::unique_ptr<Config> ConfigOf(const RoleArguments& arguments, std::vector<std
   add("data", arguments.data);
   add("advertise", arguments.advertise);
   add("peers", arguments.peers);
+  if (arguments.migrate) add("migrate", "true");
   const char* const named = std::getenv("FULMAR_CONFIG");
   return std::make_unique<Config>(arguments.config.empty() && named != nullptr ? named : arguments.config, std::move(flags));
 }
@@ -147,6 +151,8 @@ int RunRoleOf(Role role, const RoleArguments& arguments, std::vector<std::string
   if (role == Role::kStandalone || role == Role::kOffset) restored.Update(CheckRestoreHasEnded(dirs.offset_log));
   if (role == Role::kStandalone || role == Role::kBroker) restored.Update(CheckIsNotOnlyOffsetBackup(config->options().server.data));
   if (!restored.ok()) return Fail(restored, kFailed);
+  common::PosixFiles files;
+  if (const absl::Status admitted = AdmitData(files, LogsOf(role), config->options().server); !admitted.ok()) return Fail(admitted, kFailed);
   return RunServer(config->options(), [&] { return RunRole(role, *config); });
 }
 
@@ -159,10 +165,15 @@ int RunThrowawayOf(const std::string& definitions, const std::vector<std::string
   return RunServer((*config)->options(), [&] { return RunThrowaway(**config, definitions); });
 }
 
-int CheckConfig(Config& config) {
+// With `data_of`, it also checks whether a server of that role would take its data folder.
+int CheckConfig(Config& config, std::optional<Role> data_of) {
   if (const absl::Status loaded = config.Load(); !loaded.ok()) return Fail(loaded, kUsage);
   ProcessOptions& options = config.options();
   if (const absl::Status safe = CheckExposure(options); !safe.ok()) return Fail(safe, kUsage);
+  common::PosixFiles files;
+  if (ServerOptions server = options.server; data_of.has_value()) {
+    if (const absl::Status admitted = AdmitData(files, LogsOf(*data_of), server, Evidence::kIndexOrLog); !admitted.ok()) return Fail(admitted, kFailed);
+  }
   // A password with a special character can end up in any part of the address, so nothing of it is shown.
   std::string& database = options.archive.database;
   if (database.contains('@') || database.contains("password")) database = "(hidden)";
@@ -301,7 +312,7 @@ void AddRestoreCommand(CLI::App& app, int& exit_code) {
   restore->add_flag("--replace", arguments->replace, "Move the logs that the data folder has into its subfolder replaced-TIME");
   restore->add_flag("--apply-retention", arguments->apply_retention, "Let the retention remove old messages at once, without `fulmarctl cluster resume-retention`");
   restore->add_flag("--dry-run", arguments->dry_run, "With ROLE: only say which generations would be used, and what would be lost or repeated")->needs(role);
-  CLI::Option* const fence = restore->add_flag("--fence", arguments->fence, "With ROLE: this cluster replaces a lost one, and stops its servers if they return. Never use it for a drill")->needs(role);
+  CLI::Option* const fence = restore->add_flag("--fence", arguments->fence, "With ROLE: this cluster replaces a lost one, and stops its servers if they return. Never use it for a drill");
   restore->add_option("--old-servers", arguments->old_servers, "With --fence: addresses of the lost servers that the backup does not name, HOST:PORT,HOST:PORT")->delimiter(',')->allow_extra_args(false)->needs(fence);
   AddRoleOptions(*restore, server);
   for (const char* const name : {"--at", "--listen", "--metrics", "--advertise", "--peers", "--config"}) restore->get_option(name)->needs(role);
@@ -408,7 +419,10 @@ int Main(int argc, char** argv) {
   bool describe = false, check = false, yaml = false, rights = false;
   config_command->add_flag("--describe", describe, "Print every key with its type, default and meaning");
   config_command->add_flag("--yaml", yaml, "With --describe: print a YAML file with all defaults and comments");
-  config_command->add_flag("--check", check, "Read file, environment and flags, and print the resulting values, or everything that is wrong");
+  CLI::Option* const check_flag = config_command->add_flag("--check", check, "Read file, environment and flags, and print the resulting values, or everything that is wrong");
+  std::string data_of;
+  config_command->add_option("--data-of", data_of, "With --check: also fail if a server of this role would refuse its data folder, which may be in use")
+      ->check(CLI::IsMember({"standalone", "registry", "broker", "offset"}))->needs(check_flag);
   config_command->add_flag("--rights", rights, "Print which right each RPC needs");
   AddRoleOptions(*config_command, config_arguments);
   config_command->callback([&] {
@@ -420,7 +434,8 @@ int Main(int argc, char** argv) {
     } else if (describe) {
       std::cout << (yaml ? config->set().DescribeYaml() : config->set().DescribeMarkdown());
     } else {
-      exit_code = CheckConfig(*config);
+      const auto row = std::ranges::find(kRoles, data_of, &RoleRow::name);
+      exit_code = CheckConfig(*config, row == std::end(kRoles) ? std::nullopt : std::optional(row->role));
     }
   });
 

@@ -10,8 +10,8 @@
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/status.h"
-#include "services/offset/offset_state.h"
-#include "services/offset/records.h"
+#include "services/offset/state/offset_state.h"
+#include "services/offset/state/records.h"
 
 namespace fulmar {
 namespace {

@@ -28,6 +28,7 @@
 #include "services/fulmar/commands/interruption.h"
 #include "services/fulmar/commands/present_members.h"
 #include "services/fulmar/commands/restore_space.h"
+#include "services/fulmar/nodes/old_data.h"
 #include "services/log/format/segment_names.h"
 #include "services/log/storage/set_aside.h"
 #include "services/members/log_addresses.h"
@@ -182,6 +183,7 @@ absl::Status RestoreLogs(BackupPlace& place, const std::vector<LogSource>& sourc
     }
     if (!restored.ok()) return Annotate(restored.status(), part.name);
     if (IsShard(part)) FULMAR_RETURN_IF_ERROR(SetRetentionPause(files, dirs.*part.log, arguments));
+    FULMAR_RETURN_IF_ERROR(common::ReplaceFile(files, MayMigratePath(dirs.*part.log), ""));
     std::cerr << part.name << ": restored " << TextOf(*restored) << "\n";
     if (!restored->missing.empty())
       std::cerr << part.name << ": INCOMPLETE: the source lacks " << restored->missing << "\n";
@@ -348,6 +350,19 @@ absl::StatusOr<backup::FenceNote> FenceFor(const LogBackup& chosen, const Restor
   return note;
 }
 
+// Errors: FailedPrecondition (--fence is given, and --from names what a shard keeps in object storage).
+absl::Status CheckSourceCanFence(const RestoreArguments& arguments) {
+  if (!arguments.fence || !tier::IsObjectName(arguments.from)) return absl::OkStatus();
+  BackupPlace place(arguments.from);
+  FULMAR_ASSIGN_OR_RETURN(const int64_t newest, backup::NewestGeneration(*place.target));
+  if (newest > 0 || !tier::FindLog(place.logs.objects, arguments.from).value_or(std::nullopt)) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      "--fence cannot be used with ", arguments.from,
+      ": a shard's log in object storage names neither its history nor its servers. Nothing was changed. Either "
+      "restore a backup of `fulmar backup` with ROLE and --fence, or leave out ROLE and --fence, and keep the old "
+      "servers from running yourself"));
+}
+
 // An empty replica may have the note of an earlier attempt.
 absl::Status SetFence(common::Files& files, const std::string& log_dir, const std::optional<backup::FenceNote>& note) {
   if (note) return backup::WriteFenceNote(files, log_dir, *note);
@@ -372,6 +387,8 @@ absl::Status RestoreChosen(const std::vector<const LogBackup*>& chosen, const Re
 
 absl::Status Restore(const RestoreArguments& arguments) {
   FULMAR_RETURN_IF_ERROR(CheckDataFolder(arguments));
+  FULMAR_RETURN_IF_ERROR(CheckSourceCanFence(arguments));
+  if (arguments.fence) return absl::InvalidArgumentError("--fence requires ROLE, with the server's options");
   const Interruption interruption("run the command again before you start the server");
   BackupPlace place(arguments.from);
   if (!arguments.tier_location.empty()) FULMAR_RETURN_IF_ERROR(RestoreMover::Check(place, arguments.tier_location));
@@ -398,6 +415,7 @@ absl::Status RestoreServer(const std::string& role, const ProcessOptions& option
     return absl::InvalidArgumentError(absl::StrCat("the role ", role, " has no log '", arguments.log, "'"));
 
   const Interruption interruption("run the command again before you start the server");
+  FULMAR_RETURN_IF_ERROR(CheckSourceCanFence(arguments));
   FULMAR_ASSIGN_OR_RETURN(const std::vector<LogBackup> backups,
                           ChooseBackups(arguments.from, {arguments.at, arguments.partial}));
   std::cout << TextOf(backups);

@@ -62,6 +62,9 @@ struct AreDelayLevels : common::option_checks::Any {
   OPTION(std::string, data, "auto", NotEmpty(), kRestart,                                                                         \
          "Folder for all data. It is created if it is missing. `auto` is ./fulmar-data if that exists, and otherwise "            \
          "$XDG_DATA_HOME/fulmar or ~/.local/share/fulmar.")                                                                       \
+  OPTION(bool, migrate, false, Any(), kRestart,                                                                                   \
+         "Lets this server migrate data of a format version below 4, after which older programs cannot open it. Stop all "        \
+         "servers of the cluster first. A single server and a restored one need no such consent.")                                \
   OPTION(std::string, tls_mode, "auto", OneOf("auto", "both", "only", "mutual", "off"), kRestart,                                 \
          "both: the port accepts plaintext and TLS. only: it refuses plaintext. mutual: like only, and every client must show a " \
          "certificate issued by server.tls.authority. off: only plaintext. auto: the same as both. Unless the mode is off, a "    \
@@ -292,17 +295,15 @@ FULMAR_OPTIONS(RegistryOptions, "registry", "", REGISTRY_OPTIONS);
          "Disk space for the history of messages (fulmarctl message trace), about 40 bytes for a message that is sent, delivered "  \
          "and acknowledged; less in batches. The oldest entries are deleted. 0: no history.")                                       \
   OPTION(int64_t, index_memtable_bytes, 32_MiB, Between(1_MiB, 1024_MiB), kRestart, "Write buffer of the index (RocksDB).")         \
-  OPTION(std::string, index_format, "auto", OneOf("auto", "1", "2", "3"), kRestart,                                                 \
-         "Format of the index. Newer ones need less CPU, but older versions must rebuild them from the log. auto: a new index "     \
-         "gets 3, and an existing one when the upgrade is finalised. A higher number: as soon as all replicas take that format. "   \
-         "A lower one: the index is converted back.")                                                                               \
+  OPTION(std::string, index_format, "auto", OneOf("auto", "3"), kRestart,                                                           \
+         "Format of the index. Both values mean format 3; the formats 1 and 2 are only read.")                                      \
   OPTION(int64_t, index_block_cache_bytes, 32_MiB, Between(1_MiB, 65536_MiB), kRestart, "Read cache of the index.")
 FULMAR_OPTIONS(BrokerOptions, "broker", "replica log receive delay quota client progress transaction retention disk tier trace index", BROKER_OPTIONS);
 
 #define OFFSET_OPTIONS(OPTION)                                                                                                  \
   REPLICA_OPTIONS(OPTION, "the offset service")                                                                                 \
-  OPTION(int32_t, first_format_version, 0, Between(0, 5), kRestart,                                                             \
-         "Format version of a new cluster; 0: the newest. With less, older programs can open it until it is finalised.")        \
+  OPTION(int32_t, first_format_version, 0, ZeroOrBetween(4, 5), kRestart,                                                       \
+         "Format version of a new cluster; 0: the newest. With 4, version 0.4.0 can open it until it is finalised.")            \
   OPTION(int64_t, log_segment_bytes, 64_MiB, Between(1_MiB, 2048_MiB), kRestart,                                                \
          "Size at which the log starts a new segment file.")                                                                    \
   SCRUB_OPTION(OPTION)                                                                                                          \

@@ -3,7 +3,6 @@
 #include <vector>
 
 #include "absl/strings/numbers.h"
-#include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 
 namespace fulmar {
@@ -19,13 +18,6 @@ index::Drains ReadDrainsFile(common::Files& files, const std::string& data) {
       drains[words[0]] = {words[1] == "drained", version};
   }
   return drains;
-}
-
-absl::Status WriteDrainsFile(common::Files& files, const std::string& data, const index::Drains& drains) {
-  std::string text;
-  for (const auto& [shard, mark] : drains)
-    absl::StrAppend(&text, shard, mark.drained ? " drained " : " in-use ", mark.version, "\n");
-  return common::ReplaceFile(files, DrainedShardsPath(data), text);
 }
 
 }  // namespace fulmar

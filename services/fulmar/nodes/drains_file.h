@@ -8,13 +8,12 @@
 
 namespace fulmar {
 
-// Versions 0.2.0 and 0.3.0 keep the drains in this file of a broker's data folder, and not in its log. So the shard
-// starts with what the file says, and the file follows the shard, for an operator who goes back.
+// Versions 0.2.0 and 0.3.0 keep the drains in this file of a broker's data folder, and not in its log. A leader appends
+// what its log lacks of them. Servers only read the file.
 inline std::string DrainedShardsPath(const std::string& data) { return data + "/drained-shards"; }
 
 // Passes over damaged lines, which the other brokers have, too.
 index::Drains ReadDrainsFile(common::Files& files, const std::string& data);
-absl::Status WriteDrainsFile(common::Files& files, const std::string& data, const index::Drains& drains);
 
 }  // namespace fulmar
 

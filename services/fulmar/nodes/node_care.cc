@@ -1,7 +1,9 @@
 #include "services/fulmar/nodes/node_care.h"
 
+#include <optional>
 #include <utility>
 
+#include "services/backup/server_notes.h"
 #include "services/common/monitoring/log.h"
 #include "services/log/storage/set_aside.h"
 
@@ -25,6 +27,8 @@ std::vector<std::string> DamageNotes::All() const {
 
 void NodeCare::Look(const log::LogStats& log, const index::KvStore::Stats& index) {
   notes_.Set(log_dir_, log.damage);
+  if (const std::optional<LogPosition> reported = backup::TakeDamageNote(files_, log_dir_))
+    damage_reports_.Report(*reported);
   if (remedies_.restart == nullptr) return;
   if (log.beyond_repair && remedies_.leave != nullptr && !std::exchange(gives_up_log_, true)) BeginAnew(log);
   // An index that can be read but contradicts itself after a rebuild would do so after the next one too.

@@ -50,6 +50,8 @@ class NodeCare {
   }
   // Until this is called, damage is only noted.
   void RepairBy(Remedies remedies) { remedies_ = std::move(remedies); }
+  // For the log's environment. Look() passes on what a backup has reported. Any thread.
+  log::DamageReports& damage_reports() { return damage_reports_; }
   // Takes each status of the node.
   void Look(const log::LogStats& log, const index::KvStore::Stats& index);
   // Whether the node has to delete its index when it has stopped.
@@ -67,6 +69,7 @@ class NodeCare {
   DamageNotes& notes_;
   const index::KvStore* kv_ = nullptr;
   Remedies remedies_;
+  log::DamageReports damage_reports_;
   bool is_index_rebuilt_ = false;
   bool gives_up_index_ = false, gives_up_log_ = false;
 };

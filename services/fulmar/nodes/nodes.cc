@@ -11,7 +11,7 @@
 #include "services/fulmar/config/budgets.h"
 #include "services/fulmar/config/client_memory.h"
 #include "services/fulmar/nodes/drains_file.h"
-#include "services/index/rows/older_formats.h"
+#include "services/fulmar/nodes/old_data.h"
 #include "services/index/rows/keys.h"
 #include "services/log/format/begin_note.h"
 #include "services/log/format/segment_names.h"
@@ -131,7 +131,6 @@ broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
   out.retention_bytes = static_cast<uint64_t>(in.retention_bytes);
   out.retention_keep_unconsumed = in.retention_keep_unconsumed;
   out.retention_check_interval = in.retention_check_interval;
-  out.index_format = in.index_format == "auto" ? 0 : static_cast<uint32_t>(in.index_format.front() - '0');
   out.trace_bytes = static_cast<uint64_t>(in.trace_bytes);
   return out;
 }
@@ -180,8 +179,10 @@ absl::StatusOr<std::unique_ptr<OffsetNode>> OffsetNode::Open(const ProcessOption
   FULMAR_RETURN_IF_ERROR(CheckNotInUse(core_options.log.dir, options.server.data, machine.files));
   FULMAR_RETURN_IF_ERROR(OpenIndex(index, OffsetIndexOptions(options).dir, core_options.log.dir, machine.files));
   replicas.AddTo(core_options.log);
+  core_options.log.may_migrate = MayMigrate(machine.files, options.server, core_options.log.dir);
   FULMAR_RETURN_IF_ERROR(machine.files.MakeDirs(core_options.log.dir));
-  const log::LogEnv env{machine.files, machine.clock, machine.random, threads.shard, threads.writer, threads.reader, &node->log_metrics_, replicas.transport};
+  const log::LogEnv env{machine.files, machine.clock, machine.random, threads.shard, threads.writer, threads.reader, &node->log_metrics_, replicas.transport,
+                        /*async=*/nullptr, /*far=*/nullptr, &node->care_.damage_reports()};
   const auto open = [&]() -> absl::Status {
     absl::StatusOr<std::unique_ptr<offset::OffsetCore>> core = offset::OffsetCore::Open(core_options, {env, index.kv()});
     if (!core.ok() && !index.kv().damage().ok()) {
@@ -227,7 +228,7 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
   std::unique_ptr<BrokerNode> node(new BrokerNode(machine, options, shard_options.log.dir));
   if (!options.broker.tier_location.empty()) {
     FULMAR_RETURN_IF_ERROR(ShardTier::Check(options.broker));
-    node->tier_ = std::make_unique<ShardTier>(options, shard_options.log.dir, node->files_, machine.metrics);
+    node->tier_ = std::make_unique<ShardTier>(options, shard_options.log.dir, node->files_, machine.metrics, node->care_.damage_reports());
   }
   LogThreads& threads = node->threads_;
   NodeIndex& index = node->index_;
@@ -236,17 +237,13 @@ absl::StatusOr<std::unique_ptr<BrokerNode>> BrokerNode::Open(const ProcessOption
   FULMAR_RETURN_IF_ERROR(Annotate(CheckCount(replicas, shard_options.log.dir, machine.files), "broker.replicas"));
   FULMAR_RETURN_IF_ERROR(CheckNotInUse(shard_options.log.dir, options.server.data, machine.files));
   FULMAR_RETURN_IF_ERROR(OpenIndex(index, index_dir, shard_options.log.dir, machine.files));
-  if (shard_options.index_format != 0) {
-    absl::Status converted = index::ConvertToOlderFormat(index.kv(), shard_options.index_format);
-    if (IsIndexDamage(converted)) converted = index.Rebuild(converted);
-    FULMAR_RETURN_IF_ERROR(Annotate(converted, absl::StrCat("broker.index.format: convert the index in ", index_dir)));
-  }
   replicas.AddTo(shard_options.log);
+  shard_options.log.may_migrate = MayMigrate(machine.files, options.server, shard_options.log.dir);
   FULMAR_RETURN_IF_ERROR(machine.files.MakeDirs(shard_options.log.dir));
   const auto open = [&]() -> absl::Status {
     absl::StatusOr<std::unique_ptr<broker::Shard>> shard = broker::Shard::Open(
         shard_options, {{node->files_.files, machine.clock, machine.random, threads.shard, threads.writer, threads.reader, &node->log_metrics_, replicas.transport, async,
-                         node->tier_ == nullptr ? nullptr : &node->tier_->reader()},
+                         node->tier_ == nullptr ? nullptr : &node->tier_->reader(), &node->care_.damage_reports()},
                         index.kv(), progress, definitions, &node->losses_});
     if (!shard.ok()) return Annotate(shard.status(), absl::StrCat("shard '", shard_options.name, "'"));
     node->shard_ = *std::move(shard);

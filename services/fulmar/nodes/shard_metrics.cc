@@ -94,9 +94,6 @@ ShardMetrics::ShardMetrics(common::Metrics& metrics, size_t max_series)
       index_disk_(metrics.AddGauge("fulmar_index_disk_bytes", "Disk space of the index (RocksDB).")),
       index_memtable_(metrics.AddGauge("fulmar_index_memtable_bytes", "Size of the index data that is not yet on the disk.")),
       index_overlay_(metrics.AddGauge("fulmar_index_overlay_bytes", "Size of the index data that waits in memory because RocksDB accepts no writes.")),
-      index_format_(metrics.AddGauge("fulmar_index_format", "Format of the index (broker.index.format).")),
-      index_format_refused_(metrics.AddGauge("fulmar_index_format_blocking_replica",
-                                             "Id of a replica that keeps the index from changing to broker.index.format, because it is away, older or set lower; 0 if there is none.")),
       index_healthy_(metrics.AddGauge("fulmar_index_healthy", "0 while RocksDB refuses writes.")) {}
 
 // Calls `visit` with each counter that a topic has of its own, and with its name and what it counts.
@@ -246,8 +243,6 @@ void ShardMetrics::Show(const broker::ShardStatus& status, const std::vector<bro
   index_disk_.Set(static_cast<double>(status.index.disk_bytes));
   index_memtable_.Set(static_cast<double>(status.index.memtable_bytes));
   index_overlay_.Set(static_cast<double>(status.index.overlay_bytes));
-  index_format_.Set(status.index_format);
-  index_format_refused_.Set(static_cast<double>(status.index_format_refused_for));
   index_healthy_.Set(status.index.healthy ? 1 : 0);
 
   const std::vector<MetricLabels> were_overdue = std::exchange(shown_overdue_, {});

@@ -165,8 +165,6 @@ class ShardMetrics final : public broker::ShardObserver {
   common::Gauge& index_disk_;
   common::Gauge& index_memtable_;
   common::Gauge& index_overlay_;
-  common::Gauge& index_format_;
-  common::Gauge& index_format_refused_;
   common::Gauge& index_healthy_;
   std::vector<common::MetricLabels> shown_lags_, shown_overdue_;
 };

@@ -54,11 +54,13 @@ absl::Status ShardTier::Check(const BrokerOptions& options) {
   return absl::IsUnavailable(found) ? absl::OkStatus() : Annotate(found, "broker.tier.location");
 }
 
-ShardTier::ShardTier(const ProcessOptions& options, std::string log_dir, LogFiles& files, common::Metrics& metrics)
+ShardTier::ShardTier(const ProcessOptions& options, std::string log_dir, LogFiles& files, common::Metrics& metrics,
+                     log::DamageReports& damage_reports)
     : options_(options.broker),
       log_dir_(std::move(log_dir)),
       place_(PlaceOfData(options.server)),
       files_(files),
+      damage_reports_(damage_reports),
       uploaded_(metrics.AddCounter("fulmar_tier_uploaded_bytes_total",
                                    "Bytes of the log that this replica has uploaded to object storage.")),
       waiting_(
@@ -157,7 +159,8 @@ absl::Status ShardTier::Move(broker::Shard& shard, index::KvStore& index) {
         .local_bytes = options_.tier_local_bytes,
         .segment_bytes = options_.log_segment_bytes,
         .upload_interval = options_.tier_upload_interval,
-        .on_moved = [this](int64_t end) { far_.below = std::max(far_.below.load(), end); }};
+        .on_moved = [this](int64_t end) { far_.below = std::max(far_.below.load(), end); },
+        .on_damage = [this](LogPosition segment) { damage_reports_.Report(segment); }};
     FULMAR_LOG(kInfo, "object_storage_in_use", {{"shard", options_.shard}, {"folder", options.folder}});
     mover_.emplace(options, files_.files, files_.objects, files_.clock);
     copies_.UseFolder(folder);

@@ -35,7 +35,8 @@ class ShardTier {
  public:
   // Errors: InvalidArgument (the location), and that there are no credentials.
   static absl::Status Check(const BrokerOptions& options);
-  ShardTier(const ProcessOptions& options, std::string log_dir, LogFiles& files, common::Metrics& metrics);
+  ShardTier(const ProcessOptions& options, std::string log_dir, LogFiles& files, common::Metrics& metrics,
+            log::DamageReports& damage_reports);
 
   // Why the storage fails, in one line; empty: it works. Any thread.
   std::string problem() const;
@@ -58,6 +59,7 @@ class ShardTier {
   const std::string log_dir_;
   const uint32_t place_;
   LogFiles& files_;
+  log::DamageReports& damage_reports_;
   tier::StubCopies copies_{log_dir_, files_.files, files_.objects};
   std::optional<tier::Mover> mover_;  // once the log has its identity
   std::string folder_;

@@ -5,9 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "services/common/monitoring/log.h"
 #include "services/common/threads/run_and_wait.h"
-#include "services/fulmar/nodes/drains_file.h"
 
 namespace fulmar {
 namespace {
@@ -56,20 +54,12 @@ void ShardWatch::Seen(absl::StatusOr<broker::ShardStatus> status) {
         status->serving ? status->health : status->log.space;  // a follower that is full is healthy, too
     process_.SetNote(std::string(note.message()));
     node_.care().Look(status->log, status->index);
-    CopyDrains(status->drains);
     if (++looks_ % kStatusesPerMetrics == 1) ShowMetrics(*std::move(status));
   }
   period_ = std::min(period_ * kPeriodGrowth, kStatusPeriod);
   process_.control().After(period_, [self = shared_from_this()] {
     if (!self->stopped_) self->Look();
   });
-}
-
-void ShardWatch::CopyDrains(const index::Drains& drains) {
-  if (drains.empty() || drains == copied_drains_) return;
-  const absl::Status written = WriteDrainsFile(process_.machine().files, process_.options().server.data, drains);
-  if (written.ok()) copied_drains_ = drains;
-  if (!written.ok()) FULMAR_LOG_EVERY(absl::Minutes(10), kWarn, "drains_not_noted", {{"error", written}});
 }
 
 void ShardWatch::ShowMetrics(broker::ShardStatus status) {

@@ -11,7 +11,7 @@
 
 namespace fulmar {
 
-// Looks at the shard a few times a second: health, gauges, and the copy of its drains.
+// Looks at the shard a few times a second: its health and its gauges.
 class ShardWatch : public std::enable_shared_from_this<ShardWatch> {
  public:
   // `on_role` when the shard begins or ends to serve here.
@@ -24,7 +24,6 @@ class ShardWatch : public std::enable_shared_from_this<ShardWatch> {
  private:
   void Look();
   void Seen(absl::StatusOr<broker::ShardStatus> status);
-  void CopyDrains(const index::Drains& drains);
   void ShowMetrics(broker::ShardStatus status);
 
   Process& process_;
@@ -32,7 +31,6 @@ class ShardWatch : public std::enable_shared_from_this<ShardWatch> {
   const std::function<void()> on_role_;
   bool serving_ = false;  // the following on the control thread
   bool claiming_ = false;
-  index::Drains copied_drains_;
   int looks_ = 0;
   absl::Duration period_ = absl::Milliseconds(4);  // between two looks; it grows
   bool collects_lag_ = false;                      // or rests after that

@@ -1,0 +1,63 @@
+"""A backup or an upload that meets damage has the server repair it. A bucket says why it cannot fence."""
+
+from changing_members import SECONDS, Machines, Peer
+from flipped_bits import SMALL, Messages, repairs, scrubs
+from harness import Context, case, check, same, until
+from s3_servers import storage
+from storage import flip, segments
+from tier import await_uploaded, fill, tiered
+
+
+@case("reported damage: a backup that meets some has its running server repair it, and then succeeds", gate=True)
+def _(context: Context) -> None:
+    cluster = Machines(context, *SMALL, *scrubs("0s"), form=Peer)
+    server = cluster.all[0].server
+    Messages(cluster.registry)
+    cluster.await_well()
+    backup = ("backup", "--data", server.data, "--to", context.dir / "backup")
+
+    for part, byte in (("broker", 500_000), ("offset", 4200)):
+        path = segments(server, part)[0]
+        before = path.read_bytes()[: byte + 1]
+        flip(path, byte)
+
+        refusal = context.fulmar(*backup, status=1)
+
+        check(f"{path} is damaged" in refusal and "repeat the backup" in refusal, refusal)
+        until(lambda p=path, b=before: p.read_bytes().startswith(b), SECONDS, f"{path} has its bytes again")
+        context.fulmar(*backup)
+
+
+@case("reported damage: an upload that meets some has it repaired, and goes on")
+def _(context: Context) -> None:
+    with storage(context) as objects:
+        cluster = Machines(context, *SMALL, *scrubs("0s"), form=Peer)
+        machine = cluster.all[0]
+        cluster.registry.ctl("topic", "create", "t", "--queues", 1)
+        cluster.lead_with(machine)
+        bodies = fill(cluster.registry, 80)
+        cluster.await_well()
+        same(machine.server.stop(), 0, "the exit code")
+        flip(segments(machine.server)[0], 500_000)
+        machine.server.flags += ("--broker.tier.location=s3://backups/live", "--broker.tier.upload_interval=1s")
+        machine.server.environment.update(objects.environment)
+
+        machine.server.start()
+        cluster.await_well()
+        cluster.lead_with(machine)
+
+        await_uploaded(objects, bodies[-1])
+        until(lambda: repairs(machine.server) == 1, SECONDS, "the repair is counted")
+
+
+@case("fence: a restore from a shard's object storage refuses the flag with the way out, and changes nothing")
+def _(context: Context) -> None:
+    with storage(context) as objects:
+        await_uploaded(objects, fill(tiered(context, objects), 3)[-1])
+        restore = ("--from", "s3://backups/live/shard-0", "--data", context.dir / "new", "--fence")
+
+        for role in ((), ("standalone",)):
+            refusal = context.fulmar("restore", *role, *restore, status=1, environment=objects.environment)
+
+            check("--fence cannot be used" in refusal and "keep the old servers from running" in refusal, refusal)
+            check(not (context.dir / "new").exists(), "the data folder was made")
