@@ -1,18 +1,7 @@
-{{/* Every template begins with this. With `helm upgrade --reuse-values`, the values are those of the old chart, and some may be missing. */}}
-{{- define "fulmar.completeValues" -}}
+{{/* Every template begins with this. `helm upgrade --reuse-values` hands the defaults of the first chart on from upgrade to upgrade. */}}
+{{- define "fulmar.checkValues" -}}
 {{- if not (hasKey .Values "allowRemoval") -}}
-{{- include "fulmar.fillMissing" (dict "into" .Values "from" (.Files.Get "files/values-since-0.1.0.yaml" | fromYaml)) -}}
-{{- end -}}
-{{- end -}}
-
-{{- define "fulmar.fillMissing" -}}
-{{- $into := .into -}}
-{{- range $key, $value := .from -}}
-{{- if not (hasKey $into $key) -}}
-{{- $_ := set $into $key $value -}}
-{{- else if and (kindIs "map" $value) (kindIs "map" (get $into $key)) -}}
-{{- include "fulmar.fillMissing" (dict "into" (get $into $key) "from" $value) -}}
-{{- end -}}
+{{- fail "--reuse-values has brought along the defaults of chart version 0.1.0. Upgrade once with --reset-then-reuse-values, or with -f FILE" -}}
 {{- end -}}
 {{- end -}}
 

@@ -1,4 +1,4 @@
-{{/* The pod of a workload. Takes what "fulmar.workload" makes of its arguments: root, component, name, values, selector, config, joining. */}}
+{{/* The pod of a workload. Takes what "fulmar.workload" makes of its arguments: root, component, name, values, selector, config. */}}
 {{- define "fulmar.pod" -}}
 {{- $root := .root -}}
 {{- $values := .values -}}
@@ -235,11 +235,10 @@ refused, the server asks itself. A start may take hours when a large index is bu
 the chart's own; otherwise it only changes the times.
 */}}
 {{- define "fulmar.probes" -}}
-{{- $ready := eq .joining "true" | ternary "live" "ready" -}}
 {{- $probes := dict
       "startupProbe" (dict "service" "live" "periodSeconds" 5 "failureThreshold" 17280)
       "livenessProbe" (dict "service" "live" "periodSeconds" 10 "failureThreshold" 6)
-      "readinessProbe" (dict "service" $ready "periodSeconds" 5 "failureThreshold" 2) -}}
+      "readinessProbe" (dict "service" "ready" "periodSeconds" 5 "failureThreshold" 2) -}}
 {{- $result := dict -}}
 {{- range $name, $probe := $probes -}}
   {{- $given := default dict (get $.values $name) -}}

@@ -17,10 +17,10 @@ One workload: configuration, headless service, StatefulSet, and a disruption bud
 {{- $selector := printf "%s\napp.kubernetes.io/component: %s" (include "fulmar.selectorLabels" $root) $name -}}
 {{- $config := include "fulmar.config" (dict "root" $root "values" $values "component" $component "own" .config) | fromYaml -}}
 {{- $pods := printf "%s-pods" $name -}}
-{{- $pod := dict "root" $root "component" $component "name" $name "values" $values "selector" $selector "config" $config "joining" (include "fulmar.joining" (dict "component" $component "values" $values "old" $old)) -}}
+{{- $pod := dict "root" $root "component" $component "name" $name "values" $values "selector" $selector "config" $config -}}
 {{- $count := include "fulmar.podCount" (dict "root" $root "component" $component "values" $values "old" $old) | fromJson -}}
 {{- $annotations := merge (dict "fulmar.replicas" $count.annotation) (default dict $values.annotations) -}}
-# Pods read their configuration from an annotation of their own. This copy is for people, and for pods of chart version 0.1.0 until they are replaced.
+# Pods read their configuration from an annotation of their own. This copy is for people.
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "fulmar.metadata" (dict "root" $root "name" $name "component" $name) | nindent 2 }}
@@ -52,7 +52,7 @@ spec:
   {{- end }}
   podManagementPolicy: Parallel
   updateStrategy: {{- toYaml $values.updateStrategy | nindent 4 }}
-  {{- with max (int $values.minReadySeconds) (ternary 15 0 (eq $pod.joining "true")) }}
+  {{- with int $values.minReadySeconds }}
   minReadySeconds: {{ . }}
   {{- end }}
   selector:
@@ -77,16 +77,6 @@ spec:
   selector:
     matchLabels: {{- $selector | nindent 6 }}
 {{- end }}
-{{- end -}}
-
-{{/*
-"true" while replicas are being added to the offset service. Old ones that still run 0.2.0 take them in only after a restart with the new list of addresses, and
-Kubernetes restarts those only once the new ones are ready. So for this one upgrade, a pod is ready as soon as it answers.
-Takes component, values, old.
-*/}}
-{{- define "fulmar.joining" -}}
-{{- $before := dig "spec" "replicas" 0 .old | int -}}
-{{- and (eq .component "offset") (gt $before 0) (lt $before (int .values.replicas)) -}}
 {{- end -}}
 
 {{/* The volumes of a workload. Kubernetes refuses any change here, so what is not set must not be rendered. Takes root, name, persistence, old. */}}

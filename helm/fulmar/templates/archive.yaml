@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- range $name, $archive := .Values.archives }}
 {{- $labels := dict "app.kubernetes.io/component" (printf "archive-%s" $name) }}
 {{- $metadata := dict "root" $ "name" (printf "%s-archive-%s" (include "fulmar.fullname" $) $name) "labels" $labels }}

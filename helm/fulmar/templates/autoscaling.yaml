@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- $scaling := .Values.registry.autoscaling }}
 {{- if and (eq .Values.mode "cluster") $scaling.enabled }}
 {{- $name := printf "%s-registry" (include "fulmar.fullname" .) }}

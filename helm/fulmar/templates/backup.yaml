@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- if (.Values.backup).schedule }}
 {{- $fullname := include "fulmar.fullname" . }}
 {{- $logs := list (dict "component" "standalone" "part" "standalone" "name" $fullname) }}

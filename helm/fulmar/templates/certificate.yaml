@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- $tls := (include "fulmar.security" . | fromJson).tls -}}
 {{- if and $tls.secret .Values.tls.certManager.enabled }}
 apiVersion: cert-manager.io/v1

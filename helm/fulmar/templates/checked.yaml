@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 # Once this exists, the job that makes secrets no longer checks the installed configuration. A mistake in that would stop the upgrade that mends it.
 apiVersion: v1
 kind: ConfigMap

@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- range .Values.extraDeploy }}
 ---
 {{ tpl (kindIs "string" . | ternary . (toYaml .)) $ }}

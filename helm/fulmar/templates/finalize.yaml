@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- if .Values.finalizeUpgrades }}
 apiVersion: batch/v1
 kind: Job

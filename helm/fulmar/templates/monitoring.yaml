@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- with .Values.metrics.serviceMonitor }}
 {{- if .enabled }}
 apiVersion: monitoring.coreos.com/v1

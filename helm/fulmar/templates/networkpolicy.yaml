@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- if .Values.networkPolicy.enabled }}
 {{- $name := include "fulmar.fullname" . }}
 # For all pods: they reach each other, and Prometheus reaches their metrics.

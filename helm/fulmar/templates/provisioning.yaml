@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- if or .Values.provisioning.topics .Values.provisioning.groups .Values.provisioning.subscriptions }}
 {{- /* Without an empty section, which older images would refuse. */}}
 {{- $file := ternary .Values.provisioning (omit .Values.provisioning "subscriptions") (not (empty .Values.provisioning.subscriptions)) }}

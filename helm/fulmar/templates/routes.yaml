@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- $name := include "fulmar.fullname" . }}
 {{- with .Values.ingress }}
 {{- if .enabled }}

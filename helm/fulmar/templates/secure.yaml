@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- /*
 A job makes the secrets that are missing, before Helm or Argo CD apply anything else. Secrets that the chart rendered itself would be new each time
 that it cannot look into the cluster.

@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- $name := include "fulmar.fullname" . -}}
 # The address that clients are given.
 apiVersion: v1

@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- $fullname := include "fulmar.fullname" . -}}
 {{- $existing := dict -}}
 {{- include "fulmar.fillExisting" (dict "root" . "into" $existing) -}}

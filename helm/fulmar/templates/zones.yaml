@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 {{- if .Values.zones.lookup }}
 {{- if eq (include "fulmar.serviceAccount" .) "default" }}
 {{- fail "zones.lookup would let every pod of the namespace read the nodes: set serviceAccount.create or serviceAccount.name" }}

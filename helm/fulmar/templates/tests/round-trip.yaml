@@ -1,4 +1,4 @@
-{{- include "fulmar.completeValues" . -}}
+{{- include "fulmar.checkValues" . -}}
 # `helm test`: sends a message through each shard and receives it. It fails when one does not come through.
 {{- $pod := include "fulmar.client" (dict "root" . "restartPolicy" "Never" "command" (list "--timeout=20s" "cluster" "check")) | fromYaml }}
 {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}{{/* it stays, so that --logs finds it */}}
