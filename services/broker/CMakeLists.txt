@@ -56,7 +56,6 @@ fulmar_library(fulmar_broker HOT
     held/timers.cc
     delivery/topic_moves.cc
     delivery/new_queues.cc
-    merging/twin_settings.cc
     api/trace.cc
     api/traffic.cc
     held/transaction_answers.cc
@@ -80,7 +79,6 @@ fulmar_library(fulmar_broker HOT
     settle/redriven_message.cc
     settle/remedies.cc
     settle/waiting_retries.cc
-    shard_remedy_calls.cc
     members/group_members.cc
     groups/starts/group_start.cc
     groups/reset_mark.cc
@@ -88,7 +86,6 @@ fulmar_library(fulmar_broker HOT
     members/loan_notes.cc
     members/queue_locks.cc
     shard_group_calls.cc
-    shard_inspector.cc
     # Retries of a group.
     base/attempts.cc
     base/retry_topics.cc
@@ -97,17 +94,22 @@ fulmar_library(fulmar_broker HOT
     delivery/retry_owners.cc
     settle/dead_letter_redrives.cc
     settle/dead_letter_retries.cc
-    shard_dead_letter_calls.cc
     # Streams.
     settle/batch_settlements.cc
-    shard_stream_calls.cc
-    # The other jobs of ShardImpl.
-    shard_claim.cc
-    shard_clients.cc
-    shard_handover.cc
-    shard_index_upkeep.cc
-    shard_reports.cc
-    shard_waiting_calls.cc
+    shard_calls.cc
+    # The parts of ShardImpl.
+    parts/adoption.cc
+    parts/claim.cc
+    parts/departures.cc
+    parts/handover.cc
+    parts/index_upkeep.cc
+    parts/inspection.cc
+    parts/log_changes.cc
+    parts/migration.cc
+    parts/reports.cc
+    parts/rules.cc
+    parts/shard_phase.cc
+    parts/waiting_calls.cc
     # What progress needs of the log.
     groups/dismissals.cc
     groups/fallbacks.cc
@@ -121,11 +123,8 @@ fulmar_library(fulmar_broker HOT
     # Deleted topics and groups.
     base/name_changes.cc
     groups/kept_places.cc
+    groups/progress_match.cc
     settle/returning_retries.cc
-    shard_deletions.cc
-    merging/twin_groups.cc
-    merging/twin_subscriptions.cc
-    merging/twin_topics.cc
     # The channels of lite topics.
     base/channel_writes.cc
     delivery/channel_subscriptions.cc
@@ -134,7 +133,6 @@ fulmar_library(fulmar_broker HOT
     groups/indexed_groups.cc
     retention/carried_channels.cc
     settle/channel_lists.cc
-    shard_channel_calls.cc
     # What somebody waits for.
     retention/awaited_messages.cc
     retention/overdue_backlogs.cc
@@ -183,6 +181,6 @@ fulmar_test(subscriptions_test SRCS delivery/lasting_filters_test.cc delivery/st
 add_subdirectory(edge)
 add_subdirectory(stream)
 # Topics of every type leave a shard with every kind of held message.
-fulmar_test(topic_moves_model_test SRCS delivery/topic_moves_model_test.cc merging/twin_settings_test.cc DEPS fulmar_shard_world)
+fulmar_test(topic_moves_model_test SRCS delivery/topic_moves_model_test.cc DEPS fulmar_shard_world)
 # A filter that comes gets what was skipped.
 fulmar_test(filter_catch_up_test SRCS delivery/filter_catch_up_test.cc DEPS fulmar_shard_world)

@@ -1,3 +1,5 @@
+#include "services/broker/parts/inspection.h"
+
 #include <algorithm>
 #include <optional>
 #include <set>
@@ -8,13 +10,11 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/strings/str_cat.h"
-#include "services/broker/api/inspector.h"
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/base/store_times.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/starts/group_start.h"
 #include "services/broker/members/member_differences.h"
-#include "services/broker/shard_impl.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -38,17 +38,15 @@ int64_t DoneBy(const Subscription& subscription) {
 
 class ShardInspector final : public Inspector {
  public:
-  ShardInspector(ShardContext& context, Consumers& consumers, const ClientTable& clients, const GroupMembers& members,
-                 const MemberQueues& member_queues, Capacity& capacity, const HoldBacks& hold_backs,
-                 const RetryOwners& retry_owners)
+  ShardInspector(ShardContext& context, ShardRules& rules)
       : context_(context),
-        consumers_(consumers),
-        clients_(clients),
-        members_(members),
-        member_queues_(member_queues),
-        capacity_(capacity),
-        hold_backs_(hold_backs),
-        retry_owners_(retry_owners) {}
+        consumers_(rules.consumers),
+        clients_(rules.clients),
+        members_(rules.members),
+        member_queues_(rules.member_queues),
+        capacity_(rules.capacity),
+        hold_backs_(rules.hold_backs),
+        retry_owners_(rules.duties()->retry_owners) {}
 
   std::vector<TopicRow> Topics(const std::string& from, size_t max) override {
     std::vector<TopicRow> rows;
@@ -541,32 +539,21 @@ class ShardInspector final : public Inspector {
 
 }  // namespace
 
-void ShardImpl::CheckAndReset(const std::string& group, const std::string& topic, const ResetOffset& reset,
-                              DoneStatus done) {
-  if (reset.check != nullptr) {
-    if (duties_ == nullptr) return std::move(done)(WhyNot());
-    const auto moves = ShardInspector(context_, consumers_, clients_, members_, member_queues_, capacity_, hold_backs_,
-                                      duties_->retry_owners)
-                           .PreviewReset(group, topic, reset);
-    if (!moves.ok()) return std::move(done)(moves.status());
-    int64_t again = 0, skipped = 0;
-    for (const Inspector::QueueMove& move : *moves) {
-      again += move.again;
-      skipped += move.skipped;
-    }
-    if (absl::Status allowed = reset.check(again, skipped); !allowed.ok()) return std::move(done)(allowed);
-  }
-  pulls_.ResetGroupOffset(group, topic, reset, std::move(done));
+void LookInto(ShardContext& context, ShardRules& rules, Done<Inspector*> look) {
+  common::NameStep(common::Work::kReports);
+  ShardInspector inspector(context, rules);
+  std::move(look)(&inspector);
 }
 
-void ShardImpl::Inspect(Done<Inspector*> look) {
-  When(Need::kServe, [this, look = std::move(look)](const absl::Status& ready) mutable {
-    if (!ready.ok()) return std::move(look)(ready);
-    common::NameStep(common::Work::kReports);
-    ShardInspector inspector(context_, consumers_, clients_, members_, member_queues_, capacity_, hold_backs_,
-                             duties_->retry_owners);
-    std::move(look)(&inspector);
-  });
+absl::Status CheckReset(ShardContext& context, ShardRules& rules, const std::string& group, const std::string& topic,
+                        const ResetOffset& reset) {
+  FULMAR_ASSIGN_OR_RETURN(const auto moves, ShardInspector(context, rules).PreviewReset(group, topic, reset));
+  int64_t again = 0, skipped = 0;
+  for (const Inspector::QueueMove& move : moves) {
+    again += move.again;
+    skipped += move.skipped;
+  }
+  return reset.check(again, skipped);
 }
 
 }  // namespace fulmar::broker

@@ -1,5 +1,5 @@
-#ifndef FULMAR_BROKER_LEADER_DUTIES_H_
-#define FULMAR_BROKER_LEADER_DUTIES_H_
+#ifndef FULMAR_BROKER_PARTS_LEADER_DUTIES_H_
+#define FULMAR_BROKER_PARTS_LEADER_DUTIES_H_
 
 #include <utility>
 
@@ -72,4 +72,4 @@ struct LeaderDuties {
 
 }  // namespace fulmar::broker
 
-#endif  // FULMAR_BROKER_LEADER_DUTIES_H_
+#endif  // FULMAR_BROKER_PARTS_LEADER_DUTIES_H_

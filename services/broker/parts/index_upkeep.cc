@@ -1,16 +1,13 @@
-// How ShardImpl flushes, trims, copies and replaces its index, and reports damage.
-#include <memory>
-#include <optional>
+#include "services/broker/parts/index_upkeep.h"
+
+#include <algorithm>
 #include <string_view>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/slices.h"
-#include "services/broker/shard_impl.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/base/status_fields.h"
-#include "services/common/monitoring/log.h"
 #include "services/index/rows/clear_store.h"
 #include "services/index/rows/store_copy.h"
 #include "services/log/format/frame.h"
@@ -40,24 +37,34 @@ class LoadingWriter final : public log::StoreWriter {
 
 }  // namespace
 
-// An index may know messages that lie before the log's begin. This runs before the shard's first step.
-void ShardImpl::TrimToLog() {
+void IndexUpkeep::TrimToLog() {
   ShardState::TrimPlace at;
   while (context_.state.damage().ok()) {
-    const absl::StatusOr<bool> done = context_.state.Trim(log_->Stats().begin, at, 1000, [](Queue&) {});
+    const absl::StatusOr<bool> done = context_.state.Trim(context_.log->Stats().begin, at, 1000, [](Queue&) {});
     if (!done.ok() || *done) break;
   }
 }
 
-void ShardImpl::CheckDamage() {
-  if (context_.state.damage().ok() || phase_ == Phase::kDamaged || phase_ == Phase::kStopping ||
-      phase_ == Phase::kStopped)
-    return;
-  StepDown(Phase::kDamaged, absl::DataLossError(DamageText()));
+bool IndexUpkeep::Apply(const log::AppliedEntry& entry, Changes& changes) {
+  FULMAR_CHECK(!forgetting_, "an entry is applied to an index that is being emptied");
+  const LogPosition before = context_.state.applied().position;
+  context_.state.Apply(entry, changes);
+  applied_ms_ = absl::ToUnixMillis(entry.time);
+  if (!context_.state.damage().ok()) {
+    CheckDamage();
+    return false;
+  }
+  ScheduleFlush(static_cast<uint64_t>(std::max<int64_t>(0, entry.end.value - before.value)));
+  return true;
+}
+
+void IndexUpkeep::CheckDamage() {
+  if (context_.state.damage().ok() || phase_ == Phase::kDamaged || phase_.is_ending()) return;
+  step_down_(Phase::kDamaged, absl::DataLossError(DamageText()));
 }
 
 // What an operator reads in health, log and metrics page.
-std::string ShardImpl::DamageText() const {
+std::string IndexUpkeep::DamageText() const {
   const std::string_view why = context_.state.damage().message();
   const std::optional<ShardState::UnreadableRecord>& record = context_.state.unreadable();
   if (!record) {
@@ -65,7 +72,7 @@ std::string ShardImpl::DamageText() const {
                         "). Unless the server builds it again by itself, stop it and run `fulmar index rebuild`");
   }
   std::string file;
-  for (const log::SegmentInfo& segment : log_->Segments()) {
+  for (const log::SegmentInfo& segment : context_.log->Segments()) {
     if (segment.base <= record->position && record->position < segment.end) {
       file = absl::StrCat(" in ", log::SegmentPath(context_.options.log.dir, segment.base), " near byte ",
                           static_cast<int64_t>(log::kSegmentHeaderBytes) + record->position.value - segment.base.value);
@@ -78,24 +85,24 @@ std::string ShardImpl::DamageText() const {
                       "was none, keep the folder and report this");
 }
 
-void ShardImpl::ScheduleIndexFlush(uint64_t bytes) {
+void IndexUpkeep::ScheduleFlush(uint64_t bytes) {
   unflushed_bytes_ += bytes;
   if (unflushed_bytes_ >= context_.options.index_flush_bytes) {
     unflushed_bytes_ = 0;
     context_.env.kv.FlushAsync();
   }
-  if (index_flush_armed_) return;
-  index_flush_armed_ = true;
+  if (flush_armed_) return;
+  flush_armed_ = true;
   context_.After(context_.options.index_flush_interval, [this] {
-    index_flush_armed_ = false;
+    flush_armed_ = false;
     unflushed_bytes_ = 0;
     context_.env.kv.FlushAsync();
   });
 }
 
 // What the leader removed goes here, too, as soon as a crash could not bring it back into need.
-void ShardImpl::OnLeaderBegin(LogPosition begin) {
-  if (following_begin_ || phase_ == Phase::kStopping || phase_ == Phase::kStopped || phase_ == Phase::kDamaged) return;
+void IndexUpkeep::OnLeaderBegin(LogPosition begin) {
+  if (following_begin_ || phase_.is_ending() || phase_ == Phase::kDamaged) return;
   following_begin_ = true;
   if (index::ReadDurableApplied(context_.env.kv).position >= begin) {
     trim_place_ = {};
@@ -106,77 +113,46 @@ void ShardImpl::OnLeaderBegin(LogPosition begin) {
 }
 
 // It may lead before the last slice, and then has consumers to move.
-void ShardImpl::TrimBehindLeader(LogPosition begin) {
+void IndexUpkeep::TrimBehindLeader(LogPosition begin) {
   const auto on_moved = [this](Queue& queue) { removals_.OnTrimmed(queue); };
   Slices::Run(context_, common::Work::kRetention, [this, begin, on_moved] {
-    if (!forgetting_ && phase_ != Phase::kStopping && phase_ != Phase::kStopped) {
+    if (!forgetting_ && !phase_.is_ending()) {
       const absl::StatusOr<bool> done = context_.state.Trim(begin, trim_place_, kLookUpsPerSlice, on_moved);
       if (done.ok() && !*done) return false;
-      if (done.ok() && context_.state.damage().ok()) log_->RemoveSegmentsBelow(begin);
+      if (done.ok() && context_.state.damage().ok()) context_.log->RemoveSegmentsBelow(begin);
     }
     following_begin_ = false;
     return true;
   });
 }
 
-void ShardImpl::Forget(absl::AnyInvocable<void() &&> done) {
+void IndexUpkeep::Forget(absl::AnyInvocable<void() &&> done) {
   forgetting_ = true;
   index::ClearStore(context_.env.kv, context_.env.shard, [this, done = std::move(done)]() mutable {
     forgetting_ = false;
     LoadAnew();
-    if (phase_ == Phase::kDamaged) phase_ = Phase::kFollowing;  // the new index is whole
     std::move(done)();
   });
 }
 
-void ShardImpl::LoadAnew(ShardState* loaded) {
+void IndexUpkeep::LoadAnew(ShardState* loaded) {
+  FULMAR_CHECK(!phase_.ServesGroups(), "the index is replaced while groups are served");
   context_.state.DiscardTables(context_.env.reader);
   context_.ForgetState();
-  changes_.Clear();
-  LoadIndex(loaded);
-}
-
-// A new index need not wait for the other replicas, because each gets its copy in a format that it takes.
-void ShardImpl::LoadIndex(ShardState* loaded) {
-  context_.state.ReportDamage(context_.state.Load(loaded));
-  const bool is_final = context_.options.index_format == 0 && context_.state.format_version() > kFirstFormatVersion;
-  if (context_.state.applied().index.value == 0 || is_final) context_.state.RaiseIndexFormat(NewestStoreFormat());
-}
-
-uint32_t ShardImpl::NewestStoreFormat() const {
-  return context_.options.index_format == 0 ? index::kNewestIndexFormat : context_.options.index_format;
-}
-
-// An upgrade that has not reached all replicas may be taken back, and the older version would then have to rebuild
-// the index. This goes on after the change, because a copy from the leader can bring the older format back.
-void ShardImpl::TendIndexFormat(uint64_t refused_for) {
-  if (phase_ == Phase::kStopping || phase_ == Phase::kStopped) return;
-  const uint32_t wanted = context_.options.index_format;
-  if (context_.state.index_format() < wanted && !forgetting_ && context_.state.damage().ok()) {
-    const std::optional<uint64_t> older = log_->Replicas().older_replica;
-    if (older == 0u) {
-      context_.state.RaiseIndexFormat(wanted);
-      FULMAR_LOG(kInfo, "index_format_raised", {{"shard", context_.options.name}, {"format", wanted}});
-    } else if (older.has_value() && std::exchange(refused_for, *older) != *older) {
-      const std::string why = absl::StrCat("replica ", *older, " has not said that it takes format ", wanted,
-                                           ": it is away, has an older version, or a lower broker.index.format. "
-                                           "The index keeps its format until all replicas take the new one");
-      FULMAR_LOG(kWarn, "index_format_refused", {{"shard", context_.options.name}, {"why", why}});
-    }
-  }
-  context_.After(absl::Seconds(1), [this, refused_for] { TendIndexFormat(refused_for); });
+  Load(loaded);
 }
 
 // A damaged index stays behind the log, which goes on: nobody may have a copy of it.
-std::unique_ptr<log::StoreReader> ShardImpl::ReadStore() {
+std::unique_ptr<log::StoreReader> IndexUpkeep::ReadStore() {
   return context_.state.damage().ok() ? index::ReadWholeStore(context_.env.kv) : nullptr;
 }
-std::unique_ptr<log::StoreWriter> ShardImpl::WriteStore() {
+
+std::unique_ptr<log::StoreWriter> IndexUpkeep::WriteStore() {
   loaded_copy_ = std::make_shared<std::optional<ShardState>>();
   return std::make_unique<LoadingWriter>(context_.env.kv, loaded_copy_);
 }
 
-void ShardImpl::OnStoreWritten(LogIndex applied) {
+void IndexUpkeep::OnStoreWritten(LogIndex applied) {
   const auto loaded = std::exchange(loaded_copy_, nullptr);
   LoadAnew(loaded != nullptr && loaded->has_value() ? &**loaded : nullptr);
   if (context_.state.applied().index != applied)
@@ -185,34 +161,31 @@ void ShardImpl::OnStoreWritten(LogIndex applied) {
   // The copy may be of another leader than the one whose log this began with.
   const auto on_moved = [this](Queue& queue) { removals_.OnTrimmed(queue); };
   Slices::Run(context_, common::Work::kRetention,
-              [this, on_moved, begin = log_->Stats().begin, at = ShardState::TrimPlace()]() mutable {
-                if (forgetting_ || phase_ == Phase::kStopping || phase_ == Phase::kStopped) return true;
+              [this, on_moved, begin = context_.log->Stats().begin, at = ShardState::TrimPlace()]() mutable {
+                if (forgetting_ || phase_.is_ending()) return true;
                 return context_.state.Trim(begin, at, kLookUpsPerSlice, on_moved).value_or(true);
               });
 }
 
-absl::Status ShardImpl::TakesUserRecords() const {
+absl::Status IndexUpkeep::TakesUserRecords() const {
   if (!context_.env.kv.crowded()) return absl::OkStatus();
   if (const index::KvStore::Stats stats = context_.env.kv.GetStats(); stats.is_short)
     return WithReason(errors::TooManyRequests(stats.problem), Reason::kShortage);
   return errors::TooManyRequests(absl::StrCat("no disk space for the index of shard '", context_.options.name, "'"));
 }
 
-bool ShardImpl::MayTidyIndex() const {
-  return !forgetting_ && phase_ != Phase::kDamaged && (phase_ == Phase::kServing || log_->Replicas().following);
+bool IndexUpkeep::MayTidy() const {
+  return !forgetting_ && phase_ != Phase::kDamaged && (phase_ == Phase::kServing || context_.log->Replicas().following);
 }
 
 // A replica that does not lead goes by the log's time: no later leader is behind it. While the log is replayed nothing
 // expires: a topic whose window counts may come behind its messages, where retention wrote it again.
-void ShardImpl::ExpireDedup() {
+void IndexUpkeep::Tidy() {
   dedup_.Expire(phase_ == Phase::kServing ? absl::ToUnixMillis(context_.env.clock.Now()) : applied_ms_,
-                [this] { return MayTidyIndex(); });
-}
-
-void ShardImpl::RemoveRowsOfDeletedTopics() {
+                [this] { return MayTidy(); });
   if (!context_.state.HasRowsOfDeletedTopics() || std::exchange(removes_rows_, true)) return;
   Slices::Run(context_, common::Work::kGroups, [this] {
-    removes_rows_ = context_.state.HasRowsOfDeletedTopics() && MayTidyIndex() && context_.state.damage().ok();
+    removes_rows_ = context_.state.HasRowsOfDeletedTopics() && MayTidy() && context_.state.damage().ok();
     if (removes_rows_) context_.state.ReportDamage(context_.state.RemoveSomeRowsOfDeletedTopics());
     return !removes_rows_;
   });

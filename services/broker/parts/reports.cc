@@ -1,4 +1,5 @@
-// What ShardImpl reports about topics, groups and itself.
+#include "services/broker/parts/reports.h"
+
 #include <algorithm>
 #include <iterator>
 #include <optional>
@@ -6,17 +7,17 @@
 #include <utility>
 
 #include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
-#include "services/broker/base/oldest_message.h"
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/base/store_times.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/first_lags.h"
 #include "services/broker/members/member_differences.h"
-#include "services/broker/shard_impl.h"
 #include "services/common/base/errors.h"
+#include "services/log/api/log_health.h"
 
 namespace fulmar::broker {
 namespace {
@@ -157,18 +158,18 @@ StateInGroup::Is StateAt(GroupQueue& progress, int64_t offset) {
 
 }  // namespace
 
-void ShardImpl::DescribeTopic(std::string name, Done<TopicState> done) {
-  When(Need::kLead, [this, name = std::move(name), done = std::move(done)](const absl::Status& ready) mutable {
+void Reports::DescribeTopic(std::string name, Done<TopicState> done) {
+  calls_.When(Need::kLead, [this, name = std::move(name), done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
-    definitions_.WithCurrentTopic(name, [this, done = std::move(done)](absl::StatusOr<Topic*> found) mutable {
+    rules_.definitions.WithCurrentTopic(name, [this, done = std::move(done)](absl::StatusOr<Topic*> found) mutable {
       if (!found.ok()) return std::move(done)(found.status());
       const Topic& topic = **found;
       TopicState state;
       if (phase_ == Phase::kServing) {
-        state.waits_for = moves_.WaitsFor(topic);
-        state.held = moves_.CountHeld(topic);
-        member_queues_.DescribeBacklogInOrder(topic, state);
-        state.retention.removed_early = duties_->topic_retention.RemovedEarly(topic);
+        state.waits_for = rules_.moves.WaitsFor(topic);
+        state.held = rules_.moves.CountHeld(topic);
+        rules_.member_queues.DescribeBacklogInOrder(topic, state);
+        state.retention.removed_early = rules_.duties()->topic_retention.RemovedEarly(topic);
       }
       TopicRetention::Describe(context_, topic, state);
       state.definition = topic.definition;
@@ -182,8 +183,8 @@ void ShardImpl::DescribeTopic(std::string name, Done<TopicState> done) {
   });
 }
 
-void ShardImpl::DescribeGroup(std::string name, Done<GroupState> done) {
-  When(Need::kServe, [this, name = std::move(name), done = std::move(done)](const absl::Status& ready) mutable {
+void Reports::DescribeGroup(std::string name, Done<GroupState> done) {
+  calls_.When(Need::kServe, [this, name = std::move(name), done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
     // Two questions to the offset service, side by side.
     struct Answer {
@@ -194,7 +195,7 @@ void ShardImpl::DescribeGroup(std::string name, Done<GroupState> done) {
     const auto answer = std::make_shared<Answer>(Answer{std::move(done)});
     const auto describe = [this, name, answer] {
       const Group* const group = context_.state.FindGroup(name);
-      if (phase_ != Phase::kServing) return std::move(answer->done)(WhyNot());
+      if (phase_ != Phase::kServing) return std::move(answer->done)(phase_.WhyNot());
       if (group == nullptr)
         return std::move(answer->done)(errors::ConsumerGroupNotFound(absl::StrCat("group '", name, "' was deleted")));
       AnswerWithState(*group, std::move(answer->done));
@@ -204,55 +205,57 @@ void ShardImpl::DescribeGroup(std::string name, Done<GroupState> done) {
       if (!answer->found.ok()) return std::move(answer->done)(answer->found);
       Group* const group = context_.state.FindGroup(name);
       if (phase_ != Phase::kServing || group == nullptr) return describe();
-      duties_->retry_owners.WhenCounted(*group, describe);
+      rules_.duties()->retry_owners.WhenCounted(*group, describe);
     };
-    definitions_.WithCurrentGroup(name, [answer, count](const absl::StatusOr<Group*>& found) {
+    rules_.definitions.WithCurrentGroup(name, [answer, count](const absl::StatusOr<Group*>& found) {
       answer->found = found.status();
       count();
     });
-    subscriptions_.Fetch(name, count);
+    rules_.subscriptions.Fetch(name, count);
   });
 }
 
-void ShardImpl::StatesOf(FoundMessage message, Done<std::vector<StateInGroup>> done) {
-  When(Need::kServe, [this, message = std::move(message), done = std::move(done)](const absl::Status& ready) mutable {
-    constexpr size_t kMaxStates = 1000;
-    if (!ready.ok()) return std::move(done)(ready);
-    std::vector<StateInGroup> states;
-    const Topic* const topic = context_.state.FindTopic(message.topic);
-    if (topic == nullptr || message.stage != MessageStage::kInQueue) return std::move(done)(std::move(states));
-    // Each replica has only the events of its own times as leader. Another one may have ended the message anew.
-    const absl::Time complete_since = log_->Replicas().replicas.size() > 1 ? context_.leads_since : absl::UnixEpoch();
-    consumers_.ForEachOfTopic(topic->definition.topic_id, [&](const Subscription& of) {
-      if (states.size() == kMaxStates || !of.in_use() || QueueIn(&of, message.queue) == nullptr) return;
-      const absl::Time made =
-          index::TimeOfVersion(context_.state.subscriptions().GenerationOf(of.group->definition, of.topic_id));
-      states.push_back({.group = of.group_name(),
-                        .client_id = std::string(of.client_id()),
-                        .is = StateAt(of.queues().At(message.queue).progress, message.offset),
-                        .since_ms = absl::ToUnixMillis(std::max(made, complete_since))});
-    });
-    std::move(done)(std::move(states));
-  });
+void Reports::StatesOf(FoundMessage message, Done<std::vector<StateInGroup>> done) {
+  calls_.When(
+      Need::kServe, [this, message = std::move(message), done = std::move(done)](const absl::Status& ready) mutable {
+        constexpr size_t kMaxStates = 1000;
+        if (!ready.ok()) return std::move(done)(ready);
+        std::vector<StateInGroup> states;
+        const Topic* const topic = context_.state.FindTopic(message.topic);
+        if (topic == nullptr || message.stage != MessageStage::kInQueue) return std::move(done)(std::move(states));
+        // Each replica has only the events of its own times as leader. Another one may have ended the message anew.
+        const absl::Time complete_since =
+            context_.log->Replicas().replicas.size() > 1 ? context_.leads_since : absl::UnixEpoch();
+        rules_.consumers.ForEachOfTopic(topic->definition.topic_id, [&](const Subscription& of) {
+          if (states.size() == kMaxStates || !of.in_use() || QueueIn(&of, message.queue) == nullptr) return;
+          const absl::Time made =
+              index::TimeOfVersion(context_.state.subscriptions().GenerationOf(of.group->definition, of.topic_id));
+          states.push_back({.group = of.group_name(),
+                            .client_id = std::string(of.client_id()),
+                            .is = StateAt(of.queues().At(message.queue).progress, message.offset),
+                            .since_ms = absl::ToUnixMillis(std::max(made, complete_since))});
+        });
+        std::move(done)(std::move(states));
+      });
 }
 
-void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
+void Reports::AnswerWithState(const Group& group, Done<GroupState> done) {
   const std::string& name = group.definition.name;
   GroupState state;
   state.definition = group.definition;
-  state.clients = members_.ClientsOf(name);
+  state.clients = rules_.members.ClientsOf(name);
   absl::btree_set<std::string> without_progress;
-  members_.ForEachOf(name, [&without_progress](const GroupMember& member) {
+  rules_.members.ForEachOf(name, [&without_progress](const GroupMember& member) {
     if (!member.is_broadcast) return;
     for (const GroupMember::Topic& topic : member.topics) without_progress.insert(topic.name);
   });
   state.topics_without_progress.assign(without_progress.begin(), without_progress.end());
-  for (const uint64_t client : clients_.NumbersOf(name)) {
-    if (clients_.IsGuest(client)) state.guests.push_back(clients_.IdOf(client));
+  for (const uint64_t client : rules_.clients.NumbersOf(name)) {
+    if (rules_.clients.IsGuest(client)) state.guests.push_back(rules_.clients.IdOf(client));
   }
-  state.readers = ReadersOf(group, consumers_, members_, clients_);
+  state.readers = ReadersOf(group, rules_.consumers, rules_.members, rules_.clients);
   if (group.definition.mode == index::ConsumeMode::kBroadcast) {
-    consumers_.instances().ForEachOf(name, [&](const BroadcastInstances::Instance& instance) {
+    rules_.consumers.instances().ForEachOf(name, [&](const BroadcastInstances::Instance& instance) {
       state.instances.push_back(
           {instance.client_id, instance.here,
            absl::UnixEpoch() + context_.WallMinusSteady() + absl::Milliseconds(instance.seen_ms)});
@@ -260,12 +263,12 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
   }
   std::vector<uint64_t> ids;
   size_t queues = 0;
-  for (const Subscription* const place : DescribedPlaces(consumers_, name)) {
+  for (const Subscription* const place : DescribedPlaces(rules_.consumers, name)) {
     ids.push_back(place->id);
     queues += place->topic->queues.size();
   }
   state.queues.reserve(queues);  // so that no slice has to move them all
-  auto slice = [this, life = consumers_.life(), state = std::move(state), ids = std::move(ids), at = size_t{0},
+  auto slice = [this, life = rules_.consumers.life(), state = std::move(state), ids = std::move(ids), at = size_t{0},
                 times = StoreTimes(context_.state), done = std::move(done)]() mutable {
     if (life.is_over()) {
       std::move(done)(errors::HaNotAvailable("the shard has stopped serving"));
@@ -273,30 +276,30 @@ void ShardImpl::AnswerWithState(const Group& group, Done<GroupState> done) {
     }
     for (const common::SliceBudget budget; at < ids.size(); ++at) {
       if (budget.spent()) return false;
-      Subscription* const place = consumers_.Find(ids[at]);
+      Subscription* const place = rules_.consumers.Find(ids[at]);
       if (!IsDescribed(place)) continue;
       for (Queue* const queue : place->topic->queues) state.queues.push_back(StateOf(context_, *place, *queue, times));
     }
-    if (duties_ != nullptr)
-      MoveRetriesHome(context_.state, duties_->retry_owners.SharesOf(state.definition.name), state);
+    if (rules_.duties() != nullptr)
+      MoveRetriesHome(context_.state, rules_.duties()->retry_owners.SharesOf(state.definition.name), state);
     std::move(done)(std::move(state));
     return true;
   };
   Slices::Run(context_, common::Work::kReports, std::move(slice));
 }
 
-void ShardImpl::CollectLag(Done<std::vector<GroupLag>> done) {
+void Reports::CollectLag(Done<std::vector<GroupLag>> done) {
   context_.Post([this, done = std::move(done)]() mutable {
     common::NameStep(common::Work::kReports);
     if (phase_ != Phase::kServing) return std::move(done)(std::vector<GroupLag>());  // it has no places, or not all
     std::vector<GroupLag> room;
     // So that no slice has to move them all.
-    room.reserve(consumers_.size() + std::min(context_.state.groups().size(), size_t{FirstLags::kMaxGroups}) *
-                                         std::min(context_.state.topics().size(), FirstLags::kMaxTopics));
+    room.reserve(rules_.consumers.size() + std::min(context_.state.groups().size(), size_t{FirstLags::kMaxGroups}) *
+                                               std::min(context_.state.topics().size(), FirstLags::kMaxTopics));
     auto slice = [this, lags = std::move(room), name = std::string(), begun = std::optional<LagsOfGroup>(),
                   without_place = 0, done = std::move(done)]() mutable {
       const bool knows_places = phase_ == Phase::kServing;
-      FirstLags first_lags(context_, consumers_, clients_);
+      FirstLags first_lags(context_, rules_.consumers, rules_.clients);
       const auto& groups = context_.state.groups();
       const common::SliceBudget budget;
       for (auto it = groups.lower_bound(name); it != groups.end(); ++it) {
@@ -305,12 +308,13 @@ void ShardImpl::CollectLag(Done<std::vector<GroupLag>> done) {
         if (budget.spent()) return false;
         common::CountVisits(1);
         if (!begun) {
-          if (knows_places) duties_->retry_owners.Update(group);
-          begun.emplace(consumers_.IdsOfGroup(name));
+          if (knows_places) rules_.duties()->retry_owners.Update(group);
+          begun.emplace(rules_.consumers.IdsOfGroup(name));
         }
-        if (!begun->Next(context_, consumers_, budget)) return false;
+        if (!begun->Next(context_, rules_.consumers, budget)) return false;
         begun->MoveTo(context_.state,
-                      knows_places ? duties_->retry_owners.SharesOf(name) : std::span<const RetryShare>(), lags);
+                      knows_places ? rules_.duties()->retry_owners.SharesOf(name) : std::span<const RetryShare>(),
+                      lags);
         if (!knows_places || without_place == FirstLags::kMaxGroups || !first_lags.HasNoPlace(group)) continue;
         AddFirstLags(first_lags, group, lags);
         ++without_place;
@@ -322,63 +326,46 @@ void ShardImpl::CollectLag(Done<std::vector<GroupLag>> done) {
   });
 }
 
-void ShardImpl::OldestStoreTime(Done<absl::Time> done) {
-  context_.Post([this, done = std::move(done)]() mutable { FindOldestStoreTime(context_, std::move(done)); });
-}
-
-void ShardImpl::Status(Done<ShardStatus> done) {
-  context_.Post([this, done = std::move(done)]() mutable {
-    CheckDamage();
-    ShardStatus status;
-    status.name = context_.options.name;
-    status.log = log_->Stats();
-    status.index = context_.env.kv.GetStats();
-    status.index.damaged = status.index.damaged || (phase_ == Phase::kDamaged && !context_.state.unreadable());
-    if (status.index.damaged) status.index.problem = context_.state.damage().message();
-    status.serving = phase_ == Phase::kServing && status.log.fault.ok();
-    status.claiming = phase_ == Phase::kClaiming && status.log.fault.ok() &&
-                      context_.env.clock.Now() - context_.leads_since > kUsualClaim;
-    status.health = !status.log.fault.ok()                                   ? status.log.fault
-                    : phase_ == Phase::kServing || phase_ == Phase::kDamaged ? health_
-                                                                             : WhyNot();
-    if (status.health.ok()) status.health = status.log.shortage;
-    // The replay may wait for the repair.
-    if (!status.serving && status.log.fault.ok() && !status.log.damage.ok()) status.health = status.log.damage;
-    if (status.health.ok() && !status.index.healthy) status.health = absl::UnavailableError(status.index.problem);
-    if (status.health.ok()) status.health = status.log.space;
-    if (const size_t topics = context_.conflicts.size(); status.health.ok() && topics > 0) {
-      const std::string others =
-          absl::StrCat(". The log event topic_refused names ", topics - 1, " more topics with such a problem");
-      status.health = absl::FailedPreconditionError(context_.conflicts.begin()->second + (topics > 1 ? others : ""));
-    }
-    if (status.health.ok()) status.health = context_.imbalance;
-    status.replicas = log_->Replicas();
-    status.format_version = context_.state.format_version();
-    status.drains = context_.KnownDrains();
-    status.index_format = context_.state.index_format();
-    if (status.index_format < context_.options.index_format)
-      status.index_format_refused_for = status.replicas.older_replica.value_or(0);
-    status.following = phase_ != Phase::kDamaged && status.replicas.following;
-    status.term = context_.term;
-    status.log_identity = context_.state.log_identity();
-    // A drain ends when this is 0, so topics that were set aside count.
-    const auto may_go = [](const auto& one) { return !index::WaitsForOperator(*one.second->definition.deleted); };
-    status.topics = std::ssize(context_.state.topics()) - moves_.CountLeft() -
-                    std::ranges::count_if(context_.state.deleted_topics(), may_go);
-    status.groups = static_cast<int64_t>(context_.state.groups().size());
-    status.queues = context_.state.queues();
-    status.parked_receives = delivery_.parked() + pulls_.parked();
-    status.in_flight = consumers_.out();
-    status.clients = clients_.size();
-    status.undecided_transactions = context_.state.held().counts().halves;
-    status.parked_transactions = context_.state.held().counts().parked;
-    if (duties_ != nullptr) status.overdue_backlogs = duties_->retention.overdue().largest();
-    status.retention_waits = status.serving && retention_pause_.HoldsBack();
-    constexpr absl::Duration kUsualStepOfClock = absl::Minutes(1);
-    if (status.serving && status.log.last_time > context_.env.clock.Now() + kUsualStepOfClock)
-      status.future_time = absl::ToUnixSeconds(status.log.last_time);
-    std::move(done)(std::move(status));
-  });
+ShardStatus Reports::Status() const {
+  ShardStatus status;
+  status.name = context_.options.name;
+  status.log = context_.log->Stats();
+  status.index = context_.env.kv.GetStats();
+  status.index.damaged = status.index.damaged || (phase_ == Phase::kDamaged && !context_.state.unreadable());
+  if (status.index.damaged) status.index.problem = context_.state.damage().message();
+  status.serving = phase_ == Phase::kServing && status.log.fault.ok();
+  status.claiming = phase_ == Phase::kClaiming && status.log.fault.ok() &&
+                    context_.env.clock.Now() - context_.leads_since > kUsualClaim;
+  const bool has_own_health = phase_ == Phase::kServing || phase_ == Phase::kDamaged || phase_ == Phase::kOutdated;
+  status.health = status.log.fault;
+  status.health.Update(has_own_health ? phase_.health() : phase_.WhyNot());
+  status.health = log::HealthWithLog(status.health, status.log, status.serving ? log::Serves::kYes : log::Serves::kNo);
+  if (status.health.ok() && !status.index.healthy) status.health = absl::UnavailableError(status.index.problem);
+  if (status.health.ok()) status.health = status.log.space;
+  if (status.health.ok()) status.health = context_.imbalance;
+  status.replicas = context_.log->Replicas();
+  status.format_version = context_.state.format_version();
+  status.drains = context_.state.drains();
+  status.following = phase_ != Phase::kDamaged && status.replicas.following;
+  status.term = context_.term;
+  status.log_identity = context_.state.log_identity();
+  // A drain ends when this is 0, so topics that were set aside count.
+  const auto may_go = [](const auto& one) { return !index::WaitsForOperator(*one.second->definition.deleted); };
+  status.topics = std::ssize(context_.state.topics()) - rules_.moves.CountLeft() -
+                  std::ranges::count_if(context_.state.deleted_topics(), may_go);
+  status.groups = static_cast<int64_t>(context_.state.groups().size());
+  status.queues = context_.state.queues();
+  status.parked_receives = rules_.delivery.parked() + rules_.pulls.parked();
+  status.in_flight = rules_.consumers.out();
+  status.clients = rules_.clients.size();
+  status.undecided_transactions = context_.state.held().counts().halves;
+  status.parked_transactions = context_.state.held().counts().parked;
+  if (rules_.duties() != nullptr) status.overdue_backlogs = rules_.duties()->retention.overdue().largest();
+  status.retention_waits = status.serving && rules_.retention_pause.HoldsBack();
+  constexpr absl::Duration kUsualStepOfClock = absl::Minutes(1);
+  if (status.serving && status.log.last_time > context_.env.clock.Now() + kUsualStepOfClock)
+    status.future_time = absl::ToUnixSeconds(status.log.last_time);
+  return status;
 }
 
 }  // namespace fulmar::broker
