@@ -203,7 +203,6 @@ void RpcDispatcher::Begin(ServerCall& call) {
   if (served == nullptr) return call.Finish({grpc::StatusCode::UNIMPLEMENTED, ""});
   const RpcService& service = *served->service;
   call.service_ = &service;
-  if (!call.connection_refusal().ok() && !AdmitAsExtra(call)) return;
   if (service.whom() == RpcService::For::kEverybody) {
     if (!EnterOpenService(call)) return;
     call.reader_.SetMax(std::min(kMaxOpenMessageBytes, options_.max_message_bytes));
@@ -214,14 +213,17 @@ void RpcDispatcher::Begin(ServerCall& call) {
 }
 
 bool RpcDispatcher::AdmitAsExtra(ServerCall& call) {
+  const CallContext& context = call.context();
+  // A health check is answered, but anybody can make one, so it earns no lasting connection.
+  if (call.service_->whom() == RpcService::For::kEverybody) return true;
   // A gateway passes on the calls of its clients.
-  if (call.service_->whom() != RpcService::For::kUsers || NamesAddressee(call.context().Header("user-agent"))) {
+  const bool is_of_gateway = NamesAddressee(context.Header("user-agent")) && MayBeService(context) && context.caller().MayBeServer();
+  if (call.service_->whom() != RpcService::For::kUsers || is_of_gateway) {
     call.KeepConnection();
     return true;
   }
   call.EndConnectionWhenEmpty();
   call.service_->Refuse(call, call.connection_refusal());
-  call.is_refused_ = true;
   return false;
 }
 
@@ -264,11 +266,12 @@ bool RpcDispatcher::TellTurn(const std::weak_ptr<ServerCall>& waiting, const Ser
 }
 
 void RpcDispatcher::Start(ServerCall& call, const Served& served) {
-  if (!Admit(call, served)) {
+  CallContext& context = call.context();
+  const bool is_extra = call.connection() != nullptr && !call.connection_refusal().ok();
+  if (!Admit(call, served) || (is_extra && !AdmitAsExtra(call))) {
     call.is_refused_ = true;
     return;
   }
-  CallContext& context = call.context();
   context.only_views_ = served.need == security::Need::kView || served.need == security::Need::kViewOwn || served.need == security::Need::kKnown;
   if (options_.access != nullptr) context.audit_trail_ = options_.access->TrailOf(context.caller());
   const RpcService::Method& method = *served.method;
@@ -301,7 +304,7 @@ void RpcDispatcher::LeaveOpenService(const void* connection) {
 bool RpcDispatcher::Identify(ServerCall& call, const Served& served) {
   CallContext& context = call.context();
   const RpcService& service = *served.service;
-  const bool may_be_service = !options_.services_are_certified || context.is_certified();
+  const bool may_be_service = MayBeService(context);
   if (service.whom() == RpcService::For::kServices && !may_be_service) {
     service.Refuse(call, absl::UnauthenticatedError("only Fulmar's own servers may call this, with a certificate issued by server.tls.authority"));
     return false;

@@ -243,8 +243,9 @@ class RpcDispatcher {
   void Begin(ServerCall& call);
   void BeginLocally(ServerCall& call, std::string_view addressee, std::shared_ptr<LocalCaller> caller);
   void BeginLocally(ServerCall& call, const LocalCall& local, ServerCall::LocalDone done);
-  // For a call on an extra connection (Listener). False: it is a client's, and has been refused.
+  // For a call on an extra connection (Listener), once its caller is known. False: it is a client's, and has been refused.
   bool AdmitAsExtra(ServerCall& call);
+  bool MayBeService(const CallContext& context) const { return !options_.services_are_certified || context.is_certified(); }
   // The call may have to wait: for the key of its token, or for its turn after wrong signatures.
   void IdentifyAndStart(ServerCall& call, const Served& served);
   // As GuessTurns::Tell.

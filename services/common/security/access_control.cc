@@ -182,6 +182,7 @@ absl::StatusOr<std::shared_ptr<const User>> AccessControl::Authenticate(const Pr
   const absl::StatusOr<std::shared_ptr<const User>> current = Current(user, proof.address);
   if (!current.ok()) return fail("not_allowed", current.status().message());
   if (access_key.empty()) counters_->Anonymous().Add();
+  seen.is_signed_by_server = user->rights.service;
   if (!user->rights.service || proof.passed_for.empty()) return user;
 
   const size_t slash = std::min(proof.passed_for.find('/'), proof.passed_for.size() - 1);

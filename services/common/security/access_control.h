@@ -69,6 +69,8 @@ class Caller {
   absl::Status CheckManageGroup(std::string_view group) const;
   // Whether the caller's use of a missing topic or group may create it, by the rights when the call began.
   bool MayCreate() const { return !is_limited() || (rights() != nullptr && rights()->create); }
+  // Whether the call has come with the right `service`, also if it is passed on for a user. True if nobody is asked.
+  bool MayBeServer() const { return !is_limited() || seen_->is_signed_by_server; }
   // `method` is what is asked for, for the audit log.
   absl::Status CheckAdmin(std::string_view method) const;
   absl::Status CheckService(std::string_view method) const;
@@ -118,6 +120,7 @@ class Caller {
     absl::Duration penalty;
     Credentials credentials = Credentials::kNone;
     uint64_t source = 0;
+    bool is_signed_by_server = false;
     std::optional<absl::Duration> awaits_keys_since = std::nullopt;
     mutable std::shared_ptr<const User> renewed = nullptr;  // guarded by the mutex of `control`
   };
