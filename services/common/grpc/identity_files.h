@@ -17,12 +17,18 @@ namespace fulmar::common {
 // has accepted.
 //
 // Key and certificate are one file: a reader can never see the new key with the old certificate.
-// Owns:    the memory. The paths are good as long as this lives, in this process only.
+// Owns:    nothing. The files stay open until the process ends, because the library's thread goes on reading them for a
+//          while after their last user has gone. The paths are good in this process only.
 // Threads: one at a time calls Use(); readers need no lock, each sees a whole version.
 class IdentityFiles {
  public:
   // Errors: Unavailable (no descriptor or memory left).
   static absl::StatusOr<std::unique_ptr<IdentityFiles>> Create(const TlsIdentity& identity);
+
+  ~IdentityFiles() {
+    pair_.Release();
+    authority_.Release();
+  }
 
   // Replaces what the files hold. Errors as above; then they stay as they are.
   absl::Status Use(const TlsIdentity& identity);

@@ -104,6 +104,18 @@ absl::StatusOr<Certificate> ParseCertificate(const std::string& pem, std::string
   return absl::InvalidArgumentError(absl::StrCat("'", place, "' holds no PEM certificate: ", TakeError()));
 }
 
+std::vector<std::string> CertificatesIn(const std::string& pem) {
+  std::vector<std::string> all;
+  const Bio in = Reader(pem);
+  while (const Certificate next{PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)}) {
+    const Bio out(BIO_new(BIO_s_mem()));
+    FULMAR_CHECK(PEM_write_bio_X509(out.get(), next.get()) == 1, "no memory for a certificate");
+    all.push_back(WrittenText(out));
+  }
+  ERR_clear_error();
+  return all;
+}
+
 absl::StatusOr<Key> ParseKey(const std::string& pem, std::string_view place) {
   Key key(PEM_read_bio_PrivateKey(Reader(pem).get(), nullptr, NoPassword, nullptr));
   if (key != nullptr) return key;

@@ -34,6 +34,8 @@ Bio Reader(const std::string& text);
 // These read the first certificate or key of a PEM text. Errors: InvalidArgument, which names `place`.
 absl::StatusOr<Certificate> ParseCertificate(const std::string& pem, std::string_view place);
 absl::StatusOr<Key> ParseKey(const std::string& pem, std::string_view place);
+// Returns each certificate of a PEM text as a PEM text of its own, up to the first one that is damaged.
+std::vector<std::string> CertificatesIn(const std::string& pem);
 
 bool IsAddress(const std::string& name);
 // Returns an IP address or a DNS name, which may begin with "*.", as NamesOf() spells it. Errors: InvalidArgument.

@@ -13,17 +13,7 @@ namespace fulmar::secure {
 namespace {
 
 using PemBlocks = std::vector<std::string>;
-
-// Each certificate of a PEM text, without the comments between them.
-PemBlocks CertificatesIn(std::string_view text) {
-  constexpr std::string_view kBegin = "-----BEGIN CERTIFICATE-----", kEnd = "-----END CERTIFICATE-----";
-  PemBlocks blocks;
-  for (size_t begin = text.find(kBegin); begin != text.npos; begin = text.find(kBegin, begin + 1)) {
-    const size_t end = text.find(kEnd, begin);
-    if (end != text.npos) blocks.push_back(absl::StrCat(text.substr(begin, end - begin), kEnd, "\n"));
-  }
-  return blocks;
-}
+using security::x509::CertificatesIn;
 
 PemBlocks Except(PemBlocks blocks, const PemBlocks& others) {
   std::erase_if(blocks, [&](const std::string& block) { return std::ranges::contains(others, block); });
