@@ -1,27 +1,22 @@
 #ifndef FULMAR_COMMON_FORMAT_VERSION_H_
 #define FULMAR_COMMON_FORMAT_VERSION_H_
 
-#include <algorithm>
 #include <cstdint>
 
 // The format version of a cluster says which records its logs may contain (docs/formats.md). It rises only when the
 // operator finalises an upgrade, so that the previous program can take over again until then.
 namespace fulmar {
 
-inline constexpr uint32_t kFirstFormatVersion = 1;
-inline constexpr uint32_t kFormatWithSubscriptions = 2;   // and with the counts of their balances
-inline constexpr uint32_t kFormatWithLastingFilters = 3;  // and with all else that version 0.3.0 adds
-inline constexpr uint32_t kFormatWithUndelete = kFormatWithLastingFilters;
-inline constexpr uint32_t kFormatWithChannels = kFormatWithLastingFilters;
-inline constexpr uint32_t kFormatWithKindsOfReaders = 4;
-inline constexpr uint32_t kFormatWithChannelRuns = kFormatWithKindsOfReaders;  // and with numbers in channels
-inline constexpr uint32_t kFormatWithIdentities = kFormatWithKindsOfReaders;   // rosters and sightings
-inline constexpr uint32_t kFormatWithDrains = kFormatWithKindsOfReaders;
-inline constexpr uint32_t kFormatWithSafeDefaults = 5;  // and with all else that version 0.5.0 adds
-inline constexpr uint32_t kNewestFormatVersion = kFormatWithSafeDefaults;
+// Servers run in these two versions. A leader migrates an older log before it serves (log/api/migration.h).
+inline constexpr uint32_t kOldestRunningFormat = 4;
+inline constexpr uint32_t kNewestFormatVersion = 5;
 
-// Programs and logs from before format versions say 0.
-inline uint32_t FormatVersionOf(uint32_t said) { return std::max(said, kFirstFormatVersion); }
+// Each use of this constant is a branch that lets version 0.4.0 take over again. The next release deletes them.
+inline constexpr uint32_t kFormatWithSafeDefaults = 5;
+
+// These constants only serve to apply the entries of older logs, from which an index can still be built.
+inline constexpr uint32_t kFirstFormatVersion = 1;  // of a log without a format record
+inline constexpr uint32_t kFormatWithChannelRuns = 4;
 
 }  // namespace fulmar
 

@@ -89,7 +89,7 @@ absl::Status Process::Bind() {
   FindZone();
   FULMAR_ASSIGN_OR_RETURN(common::HostPort listen, common::ParseHostPort(options_.server.listen));
   listen.port = server_->port();
-  listening_ = common::FormatHostPort(listen);
+  options_for_restart().server.listen = listening_ = common::FormatHostPort(listen);
   advertised_ = options_.server.advertise.empty() ? listening_ : options_.server.advertise;
   if (options_.server.advertise.empty() && (listen.host == "0.0.0.0" || listen.host == "::") && !is_alone()) {
     FULMAR_LOG(kWarn, "advertised_address_is_no_address",
@@ -101,8 +101,7 @@ absl::Status Process::Bind() {
 
 absl::Status Process::FitToLimits(common::GrpcServerOptions& server) {
   const int threads = server.loops + (has_peers() ? 45 : 28);  // about so many are still to be started
-  const KeptLogs logs = {.shard = role_ == Role::kStandalone || role_ == Role::kBroker,
-                         .offset = role_ == Role::kStandalone || role_ == Role::kOffset};
+  const KeptLogs logs = LogsOf(role_);
   const int64_t memory = common::MemoryLimitBytes(threads);
   FULMAR_ASSIGN_OR_RETURN(const std::string shrunk, FitIntoMemory(memory, logs, config_.options()));
   if (!shrunk.empty()) FULMAR_LOG(kInfo, "caches_reduced", {{"memory_limit_bytes", memory}, {"to", shrunk}});
@@ -154,6 +153,9 @@ absl::Status Process::Serve() {
       return Annotate(started.status(), "metrics page (server.metrics, --metrics; empty: none)");
     }
     metrics = *std::move(started);
+    FULMAR_ASSIGN_OR_RETURN(common::HostPort bound, common::ParseHostPort(options_.server.metrics));
+    bound.port = metrics->port();
+    options_for_restart().server.metrics = common::FormatHostPort(bound);
   }
   FULMAR_RETURN_IF_ERROR(server_->Start());
   metrics_server_ = std::move(metrics);
@@ -238,7 +240,7 @@ void Process::End(absl::Status why) {
 
 // SIGTERM is not used, because an operator's could not be told from it.
 void Process::Restart() {
-  restarts_ = true;
+  is_asked_to_restart_ = true;
   kill(getpid(), SIGHUP);
 }
 
@@ -269,11 +271,9 @@ void Process::WaitForEnd() {
       if (end().ok()) WaitBeforeStop();  // A process that ends with an error must not go on serving.
       return;
     }
-    if (restarts_) {
-      leaving_ = true;
-      SetReady(false);
-      absl::MutexLock lock(&mutex_);
-      return end_.Update(absl::AbortedError("the server has stopped to repair its data; start it again"));
+    if (is_asked_to_restart_) {
+      leaving_ = restarts_ = true;
+      return SetReady(false);
     }
     const absl::Status reloaded = config_.Reload();
     if (reloaded.ok()) {
@@ -492,6 +492,8 @@ absl::Status Process::TakeIdentity(const common::TlsIdentity& identity) {
   }
   identity_ = identity;
   ShowExpiry();
+  absl::MutexLock lock(&mutex_);
+  certificate_expiry_ = common::CertificateExpiry(identity);
   return absl::OkStatus();
 }
 

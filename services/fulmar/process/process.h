@@ -86,6 +86,11 @@ class Process {
     absl::MutexLock lock(&mutex_);
     return own_tls_;
   }
+  // When the certificate in force expires. It is the infinite future unless the operator has given one. Any thread.
+  absl::Time certificate_expiry() const {
+    absl::MutexLock lock(&mutex_);
+    return certificate_expiry_;
+  }
   // To the other replicas of a log of this process. After Bind(). `section` has their options.
   template <class Options>
   absl::StatusOr<std::unique_ptr<ReplicaLink>> LinkReplicas(const char* section, const std::string& log_name,
@@ -145,8 +150,12 @@ class Process {
 
   // Ends the process in good order, as SIGTERM would, but with an error. Any thread.
   void End(absl::Status why);
-  // Ends it likewise, with Aborted, after which RunRole() starts it again. Any thread.
+  // Ends it likewise, after which RunWithRestarts() starts it again. Any thread.
   void Restart();
+  // Whether it has ended for that reason.
+  bool restarts() const { return restarts_; }
+  // Whoever opens a port writes its address here before Serve() ends, so that port 0 stays the same after Restart().
+  ProcessOptions& options_for_restart() { return config_.options(); }
   // The same as End() for an administrator who names this process by its address; `drained` just before the end.
   void Drain(const std::string& node, index::DoneStatus drained);
   // Why it ended by itself; OK: it was told to.
@@ -213,7 +222,8 @@ class Process {
   common::ThreadExecutor control_;
   std::vector<common::Metrics::Callback> process_metrics_;
   std::atomic<bool> leaving_ = false;  // told to end
-  std::atomic<bool> restarts_ = false;
+  std::atomic<bool> is_asked_to_restart_ = false;
+  bool restarts_ = false;
   std::atomic<bool> is_ready_ = false, is_cut_off_ = false;
   std::string listening_, advertised_, tls_text_;
   common::TlsIdentity identity_;                         // the one in force
@@ -222,6 +232,7 @@ class Process {
   std::vector<ReplicaLink*> links_;  // to the other replicas of each log that can have them
   mutable absl::Mutex mutex_;
   std::shared_ptr<const common::TlsContext> own_tls_ ABSL_GUARDED_BY(mutex_);
+  absl::Time certificate_expiry_ ABSL_GUARDED_BY(mutex_) = absl::InfiniteFuture();
   absl::Duration well_until_ ABSL_GUARDED_BY(mutex_) =
       -absl::InfiniteDuration();  // when its health was last good; steady
   bool told_health_ ABSL_GUARDED_BY(mutex_) = false;

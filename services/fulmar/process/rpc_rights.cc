@@ -61,7 +61,7 @@ constexpr Row kRows[] = {
      "DeleteTopic GetTopic ListTopics ReadGroupProgress "
      "EnsureGroup UpdateGroup DeleteGroup "
      "GetGroup ListGroups WatchDefinitions PutSubscription ListSubscriptions RaiseFormat"},
-    {"fulmar.offset.v1.OffsetService", Need::kService, "ExchangeDrains AcceptLoss ListDeleted Undelete Purge"},
+    {"fulmar.offset.v1.OffsetService", Need::kService, "AcceptLoss ListDeleted Undelete Purge"},
     {"fulmar.members.v1.MemberService", Need::kService, "Exchange Echo"},
     {"fulmar.members.v1.MemberAdminService", Need::kAdmin, "ForgetRegistry"},
     {"fulmar.members.v1.FenceService", Need::kService, "Fence"},

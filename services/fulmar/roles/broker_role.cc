@@ -27,7 +27,6 @@
 #include "services/fulmar/roles/replica_calls.h"
 #include "services/fulmar/roles/restored_replica.h"
 #include "services/fulmar/roles/shard_watch.h"
-#include "services/fulmar/roles/symptom_watch.h"
 #include "services/gateway/classic_leader_client.h"
 #include "services/gateway/classic_lines_handler.h"
 #include "services/offset/ledger_client.h"
@@ -64,11 +63,11 @@ classic::PassToReplica PassOver(const ReplicaLink& link, const common::PerLoop<g
 
 }  // namespace
 
-absl::Status WithBroker(Process& process, MemberServices& cards, RunService run) {
+absl::Status WithBroker(Process& process, SharedParts& shared, RunService run) {
   const ProcessOptions& options = process.options();
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<ReplicaLink> link,
                           process.LinkReplicas("broker", options.broker.shard, options.broker));
-  ClusterMembers members(process, cards, link.get());
+  ClusterMembers members(process, shared.cards, link.get());
   offset::OffsetClient stores(process.server().clients(), members.offset(), process.control(),
                               {.address = AddressOf(process)});
   common::AioWrites async_writes(process.server().data_plane());
@@ -128,7 +127,7 @@ absl::Status WithBroker(Process& process, MemberServices& cards, RunService run)
   process.server().AddService(ledger);
   LostRedrives lost_redrives(process, stores);
   auto watch = std::make_shared<ShardWatch>(process, *broker, [&announcer] { announcer.Changed(); });
-  auto symptoms = std::make_shared<SymptomWatch>(process, members, broker->shard());
+  shared.symptoms->Add(members, broker->shard());
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members, broker->shard());
   const auto start = [&] {
     lost_redrives.Start(members.registries());
@@ -139,12 +138,10 @@ absl::Status WithBroker(Process& process, MemberServices& cards, RunService run)
     insight.Start();
     CareForLog(process, broker->care(), joiner);
     watch->Start();
-    symptoms->Start();
   };
   const auto stop = [&] {
     if (joiner != nullptr) joiner->Stop();
     members.Stop();
-    symptoms->Stop();
     watch->Stop();
     StopAnnouncer(announcer);
     streams.Stop();

@@ -44,7 +44,6 @@ members::Directory::Options DirectoryOptionsOf(Process& process, const ReplicaLi
 
 members::Answer AnswerOfExchange(const grpc::Status& status, members::v1::Card& card) {
   if (status.ok()) return {.card = std::move(card)};
-  if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) return {};
   return {.silence = status.error_message().empty() ? "it does not answer" : status.error_message()};
 }
 
@@ -221,9 +220,7 @@ void ClusterMembers::KnowOwnLog(const log::ReplicaGroup& group) {
   absl::MutexLock lock(&mutex_);
   directory_.Know(std::move(own));
   if (is_shard) return;
-  // In older formats, a restored service has a new cluster. Replicas of its former history must still hear from it.
-  const bool is_guarded = group.has_log && (group.history.cluster != 0 || !IsRestored({group.history, group.term}));
-  link_->KnowLog(is_guarded ? directory_.cluster() : 0);
+  link_->KnowLog(group.has_log ? directory_.cluster() : 0);
 }
 
 void ClusterMembers::BeginRound() {

@@ -33,6 +33,7 @@ absl::Status ConsolePort::Open(Process& process, Role role) {
   FULMAR_ASSIGN_OR_RETURN(common::HostPort bound, common::ParseHostPort(address));
   bound.port = (*listener)->port();
   address_ = common::FormatHostPort(bound);
+  if (!if_free) process.options_for_restart().console.listen = address_;
   FULMAR_LOG(kInfo, "console_listening", {{"address", address_}, {"read_only", options.read_only}});
   return absl::OkStatus();
 }

@@ -22,8 +22,8 @@ constexpr absl::Duration kBetweenFenceCalls = absl::Seconds(1), kTimeToFence = a
 std::vector<std::string> LogDirsOfRole(Role role, const std::string& data) {
   const DataDirs dirs(data);
   std::vector<std::string> log_dirs;
-  if (role == Role::kStandalone || role == Role::kBroker) log_dirs.push_back(dirs.broker_log);
-  if (role == Role::kStandalone || role == Role::kOffset) log_dirs.push_back(dirs.offset_log);
+  if (LogsOf(role).shard) log_dirs.push_back(dirs.broker_log);
+  if (LogsOf(role).offset) log_dirs.push_back(dirs.offset_log);
   return log_dirs;
 }
 

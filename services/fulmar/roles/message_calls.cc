@@ -25,7 +25,7 @@ absl::Status MessageCalls::Open(Process& process) {
       messages::HttpPort::Options{std::move(guards), allows_plaintext, ClientMemoryBytes(server), Version()},
       messages::HttpPort::Env{**listener, process.server(), process.access(), process.machine().clock,
                               process.refusals()});
-  address_ = common::FormatHostPort((*listener)->address());
+  process.options_for_restart().http.listen = address_ = common::FormatHostPort((*listener)->address());
   FULMAR_LOG(kInfo, "http_listening", {{"address", address_}});
   return absl::OkStatus();
 }

@@ -15,7 +15,6 @@
 #include "services/fulmar/roles/offset_watch.h"
 #include "services/fulmar/roles/replica_calls.h"
 #include "services/fulmar/roles/restored_replica.h"
-#include "services/fulmar/roles/symptom_watch.h"
 #include "services/offset/ledger_handler.h"
 #include "services/offset/offset_handler.h"
 
@@ -43,10 +42,10 @@ void TellStatus(offset::OffsetCore& core, admin::v1::ServiceStatus own,
 
 }  // namespace
 
-absl::Status WithOffsetService(Process& process, MemberServices& cards, RunService run) {
+absl::Status WithOffsetService(Process& process, SharedParts& shared, RunService run) {
   FULMAR_ASSIGN_OR_RETURN(const std::unique_ptr<ReplicaLink> link,
                           process.LinkReplicas("offset", kOffsetLog, process.options().offset));
-  ClusterMembers members(process, cards, link.get());
+  ClusterMembers members(process, shared.cards, link.get());
   FULMAR_RETURN_IF_ERROR(CheckMayLeadAlone(process, *link, DataDirs(process.options().server.data).offset_log));
   FULMAR_ASSIGN_OR_RETURN(std::unique_ptr<OffsetNode> offset,
                           OffsetNode::Open(process.options(), process.machine(), link->replicas()));
@@ -64,7 +63,7 @@ absl::Status WithOffsetService(Process& process, MemberServices& cards, RunServi
   auto watch = std::make_shared<OffsetWatch>(
       process.control(), *offset, process.machine().metrics,
       [&process](const absl::Status& health) { process.SetHealth(Role::kOffset, health); });
-  auto symptoms = std::make_shared<SymptomWatch>(process, members, offset->core());
+  shared.symptoms->Add(members, offset->core());
   const std::shared_ptr<ReplicaJoiner> joiner = JoinerOf(process, *link, members, offset->core());
   const auto start = [&] {
     offset->Start();
@@ -72,12 +71,10 @@ absl::Status WithOffsetService(Process& process, MemberServices& cards, RunServi
     members.Start(&offset->core());
     CareForLog(process, offset->care(), joiner);
     watch->Start();
-    symptoms->Start();
   };
   const auto stop = [&] {
     if (joiner != nullptr) joiner->Stop();
     members.Stop();
-    symptoms->Stop();
     watch->Stop();
     service.Stop();
     offset->Stop();

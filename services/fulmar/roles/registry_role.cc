@@ -106,14 +106,14 @@ std::vector<admin::v1::ServiceStatus> KnownToRegistry(const ClusterMembers& memb
 
 }  // namespace
 
-absl::Status WithRegistry(Process& process, MemberServices& cards, RunService run) {
+absl::Status WithRegistry(Process& process, SharedParts& shared, RunService run) {
   const ProcessOptions& options = process.options();
   if (process.has_peers()) FULMAR_RETURN_IF_ERROR(ListenOnClassicPort(process));
   ConsolePort console;
   FULMAR_RETURN_IF_ERROR(console.Open(process, process.role()));
   MessageCalls message_calls;
   FULMAR_RETURN_IF_ERROR(message_calls.Open(process));
-  ClusterMembers members(process, cards, nullptr);
+  ClusterMembers members(process, shared.cards, nullptr);
   registry::RouteTable table(process.machine().clock);
   // Whoever has changed a topic here may send to it before a broker has announced the change. A topic that the table
   // lacks is looked up at its first use.

@@ -4,8 +4,10 @@
 #include <functional>
 #include <string>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "services/fulmar/config/config.h"
+#include "services/fulmar/process/roles.h"
 
 namespace fulmar {
 
@@ -16,8 +18,10 @@ struct HttpAddresses {
   std::string messages, console;
 };
 // A standalone server without peers, from start to end. `on_started` runs when all ports are open.
-absl::Status RunStandalone(Config& config,
-                           const std::function<void(Process&, const HttpAddresses&)>& on_started = nullptr);
+absl::Status RunStandalone(Process& process, const std::function<void(const HttpAddresses&)>& on_started = nullptr);
+
+// Calls `run` with a new process, and again for as long as that ends with Process::Restart().
+absl::Status RunWithRestarts(Role role, Config& config, absl::FunctionRef<absl::Status(Process&)> run);
 
 }  // namespace fulmar
 

@@ -19,16 +19,21 @@ bool IsToldToEnd() {
 
 }  // namespace
 
-absl::Status RunRole(Role role, Config& config) {
+absl::Status RunWithRestarts(Role role, Config& config, absl::FunctionRef<absl::Status(Process&)> run) {
   common::PosixFiles files;
-  const bool is_alone = role == Role::kStandalone && config.options().server.peers.empty();
   while (true) {
     FULMAR_RETURN_IF_ERROR(CheckIsNotFenced(files, role, config.options().server.data));
-    const absl::Status ended = is_alone ? RunStandalone(config) : RunServices(role, config);
-    if (!absl::IsAborted(ended)) return ended;  // Otherwise, Process::Restart() was called.
-    if (IsToldToEnd()) return absl::OkStatus();
+    Process process(role, config);
+    FULMAR_RETURN_IF_ERROR(run(process));
+    if (!process.restarts() || IsToldToEnd()) return absl::OkStatus();
     FULMAR_LOG(kInfo, "starting_again", {{"role", NameOf(role)}});
   }
+}
+
+absl::Status RunRole(Role role, Config& config) {
+  return RunWithRestarts(role, config, [](Process& process) {
+    return process.is_alone() ? RunStandalone(process) : RunServices(process);
+  });
 }
 
 }  // namespace fulmar

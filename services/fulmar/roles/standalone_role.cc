@@ -33,8 +33,7 @@
 
 namespace fulmar {
 
-absl::Status RunStandalone(Config& config, const std::function<void(Process&, const HttpAddresses&)>& on_started) {
-  Process process(Role::kStandalone, config);
+absl::Status RunStandalone(Process& process, const std::function<void(const HttpAddresses&)>& on_started) {
   const ProcessOptions& options = process.options();
   FULMAR_RETURN_IF_ERROR(process.machine().files.MakeDirs(options.server.data));
   FULMAR_RETURN_IF_ERROR(process.Bind());
@@ -105,7 +104,7 @@ absl::Status RunStandalone(Config& config, const std::function<void(Process&, co
     offset_watch->LookOnceMore();  // a shard that serves has claimed its progress there
   });
   watch->Start();
-  if (on_started) on_started(process, {message_calls.address(), console.address()});
+  if (on_started) on_started({message_calls.address(), console.address()});
 
   process.WaitForEnd();
   console.Stop();

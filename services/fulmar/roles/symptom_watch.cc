@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <functional>
 #include <utility>
 
 #include "fulmar/members/v1/members.pb.h"
@@ -17,6 +18,7 @@ constexpr size_t kEchoBytes = 2048;
 }  // namespace
 
 void SymptomWatch::Start() {
+  if (logs_.empty()) return;
   process_.control().Post([self = shared_from_this()] { self->Look(); });
 }
 
@@ -30,27 +32,31 @@ void SymptomWatch::Stop() {
 void SymptomWatch::Look() {
   if (stopped_) return;
   process_.control().After(kBetweenEchoes, [self = shared_from_this()] { self->Look(); });
-  const members::Directory directory = members_.directory();
-  replicas_ = directory.OtherReplicas();
-  // A replica that is alone could hand over to nobody.
-  gateways_ = replicas_.empty() ? std::set<std::string>() : directory.Registries();
-  gateways_.erase(process_.advertised());
-  std::set<std::string> all = replicas_;
-  all.insert(gateways_.begin(), gateways_.end());
-  std::erase_if(paths_, [&all](const auto& path) { return !all.contains(path.first); });
-  for (const std::string& address : all) SendEcho(address);
-
-  own_.SetSymptom(log::Symptom::kWrongClock, process_.clock_error() != absl::ZeroDuration());
-  own_.SetSymptom(log::Symptom::kUnreached, AreMostBroken(replicas_) || AreMostBroken(gateways_));
-  if (process_.has_peers() && members_.service() == Role::kBroker) FollowVerdict();
+  std::set<std::string> needed;
+  for (const auto& [members, own] : logs_) {
+    const members::Directory directory = members.directory();
+    const std::set<std::string> replicas = directory.OtherReplicas();
+    // A replica that is alone could hand over to nobody.
+    std::set<std::string> gateways = replicas.empty() ? std::set<std::string>() : directory.Registries();
+    gateways.erase(process_.advertised());
+    for (const std::set<std::string>& addresses : {std::cref(replicas), std::cref(gateways)}) {
+      for (const std::string& address : addresses) {
+        if (needed.insert(address).second) SendEcho(address, members.service());
+      }
+    }
+    own.SetSymptom(log::Symptom::kWrongClock, process_.clock_error() != absl::ZeroDuration());
+    own.SetSymptom(log::Symptom::kUnreached, AreMostBroken(replicas) || AreMostBroken(gateways));
+    if (process_.has_peers() && members.service() == Role::kBroker) FollowVerdict(own);
+  }
+  std::erase_if(paths_, [&needed](const auto& path) { return !needed.contains(path.first); });
 }
 
-void SymptomWatch::SendEcho(const std::string& address) {
+void SymptomWatch::SendEcho(const std::string& address, Role service) {
   Path& path = paths_[address];
   if (std::exchange(path.awaits_echo, true)) return;
   // TCP would repeat the lost packet ever more rarely, and so hide for long that the network is mended.
   if (path.channel == nullptr || (path.is_broken && path.channel->GetState(false) == GRPC_CHANNEL_READY)) {
-    path.channel = process_.ChannelTo(members_.service(), address, Connection::kOwn);
+    path.channel = process_.ChannelTo(service, address, Connection::kOwn);
     path.client = std::make_unique<common::RpcClient>(process_.server().clients(), path.channel,
                                                       "fulmar.members.v1.MemberService");
   }
@@ -68,7 +74,7 @@ void SymptomWatch::OnEcho(const std::string& address, grpc::StatusCode code) {
   const auto path = paths_.find(address);
   if (path == paths_.end()) return;
   path->second.awaits_echo = false;
-  // A refusal has also passed the network. Earlier versions do not know the call.
+  // A refusal has also passed the network. Version 0.4.0 does not know the call.
   path->second.is_broken = code == grpc::StatusCode::DEADLINE_EXCEEDED || code == grpc::StatusCode::UNAVAILABLE;
 }
 
@@ -77,8 +83,8 @@ bool SymptomWatch::AreMostBroken(const std::set<std::string>& addresses) const {
   return 2 * std::ranges::count_if(addresses, is_broken) > std::ssize(addresses);
 }
 
-void SymptomWatch::FollowVerdict() {
-  own_.Replicas([self = shared_from_this()](const absl::StatusOr<log::ReplicaGroup>& group) {
+void SymptomWatch::FollowVerdict(log::ReplicaControl& shard) {
+  shard.Replicas([self = shared_from_this()](const absl::StatusOr<log::ReplicaGroup>& group) {
     const bool is_cut_off = group.ok() && std::ranges::any_of(group->replicas, [&](const log::ReplicaState& one) {
                               return one.id == group->own && one.ailment == log::Ailment::kNetwork;
                             });

@@ -5,6 +5,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "services/common/grpc/rpc_client.h"
 #include "services/fulmar/process/process.h"
@@ -13,18 +14,23 @@
 
 namespace fulmar {
 
-// Tells a replica's log what only its process can notice: a wrong clock, and servers with which it cannot exchange
-// large messages. Heartbeats and cards are small, so they pass a network that drops packets of full size.
+// Tells the logs of a process what only the process can notice: a wrong clock, and servers with which it cannot
+// exchange large messages. Heartbeats and cards are small, so they pass a network that drops packets of full size.
 //
-// Borrows: everything given, until Stop() has returned. Threads: Start() and Stop() on one; the rest on `control`.
+// Borrows: everything given, until Stop() has returned. Threads: the public methods on one; the rest on `control`.
 class SymptomWatch : public std::enable_shared_from_this<SymptomWatch> {
  public:
-  SymptomWatch(Process& process, const ClusterMembers& members, log::ReplicaControl& own)
-      : process_(process), members_(members), own_(own) {}
+  explicit SymptomWatch(Process& process) : process_(process) {}
+  // Call this for each log before Start().
+  void Add(const ClusterMembers& members, log::ReplicaControl& own) { logs_.push_back({members, own}); }
   void Start();
   void Stop();
 
  private:
+  struct WatchedLog {
+    const ClusterMembers& members;
+    log::ReplicaControl& own;
+  };
   // The echoes to one server. They have their own connection, because a lost packet stalls all calls on it.
   struct Path {
     std::shared_ptr<grpc::Channel> channel;
@@ -34,15 +40,13 @@ class SymptomWatch : public std::enable_shared_from_this<SymptomWatch> {
   };
 
   void Look();
-  void SendEcho(const std::string& address);
+  void SendEcho(const std::string& address, Role service);
   void OnEcho(const std::string& address, grpc::StatusCode code);
   bool AreMostBroken(const std::set<std::string>& addresses) const;
-  void FollowVerdict();
+  void FollowVerdict(log::ReplicaControl& shard);
 
   Process& process_;
-  const ClusterMembers& members_;
-  log::ReplicaControl& own_;
-  std::set<std::string> replicas_, gateways_;  // the addresses of the others
+  std::vector<WatchedLog> logs_;
   std::map<std::string, Path> paths_;
   bool stopped_ = false;
 };

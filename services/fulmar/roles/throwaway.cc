@@ -114,6 +114,7 @@ class ThrowawayAttendant {
 
   void Start(Process& process, const HttpAddresses& http) {
     endpoint_ = common::FormatHostPort(process.server().Addresses().front());
+    urls_.clear();
     for (const std::string& address : {http.messages, http.console}) {
       if (!address.empty()) absl::StrAppend(&urls_, " http://", address);
     }
@@ -165,7 +166,9 @@ absl::StatusOr<std::unique_ptr<Config>> ThrowawayConfig(const std::vector<std::s
 
 absl::Status RunThrowaway(Config& config, const std::string& definitions) {
   ThrowawayAttendant attendant(definitions);
-  return RunStandalone(config, std::bind_front(&ThrowawayAttendant::Start, &attendant));
+  return RunWithRestarts(Role::kStandalone, config, [&attendant](Process& process) {
+    return RunStandalone(process, [&](const HttpAddresses& http) { attendant.Start(process, http); });
+  });
 }
 
 }  // namespace fulmar
