@@ -36,7 +36,7 @@ std::string BatchHandleOf(const HandleSource& source, std::span<const Delivered>
   for (const Delivered& one : messages) {
     AppendHandleRun({.queue = one.queue, .offset = one.offset, .attempt = one.attempt, .serial = one.serial}, runs);
   }
-  return EncodeBatchHandle(source, runs, StoreSpanOf(messages, source));
+  return EncodeBatchHandle(source, runs, StoreSpanOf(messages));
 }
 
 class ConsumeSession final : public StreamSession {
