@@ -10,13 +10,10 @@ extra_css: [manual.css]
 plugins: [search]
 markdown_extensions:
   - toc: {permalink: true}
-# Every page of docs/ must have a row in docs/README.md, except those that only forward the links of released versions.
+# Every page of docs/ must have a row in docs/README.md.
 not_in_nav: |
   *.md
   !/docs/*.md
-  /docs/deleting.md
-  /docs/classic-sends.md
-  /docs/losses.md
 validation:
   omitted_files: warn
   absolute_links: warn
