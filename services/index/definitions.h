@@ -161,8 +161,6 @@ struct GroupDefinition {
   ChannelMode channels = ChannelMode::kShared;  // format 4, which is written only for another value
   friend bool operator==(const GroupDefinition&, const GroupDefinition&) = default;
 };
-// Whether `topic` has the name of `other`, which was deleted or lost before.
-inline bool Succeeds(const TopicDefinition& topic, const TopicDefinition& other) { return topic.topic_id != other.topic_id && topic.created > other.created; }
 // Versions follow the clock of the offset service.
 inline absl::Time TimeOfVersion(uint64_t version) { return absl::FromUnixMicros(static_cast<int64_t>(version)); }
 

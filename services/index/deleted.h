@@ -10,9 +10,9 @@
 #include "absl/time/time.h"
 #include "services/index/definitions.h"
 
-// From format version 3 on, a deletion is a change like any other. The topic or group keeps its id and its data, and
-// gets a hidden name that no client can use. Shards copy that definition, and give it back to a service that has lost
-// it. Two rules decide between any two definitions, in the offset service and in the shards:
+// A deletion is a change like any other. The topic or group keeps its id and its data, and gets a hidden name that no
+// client can use. Shards copy that definition, and give it back to a service that has lost it. Two rules decide between
+// any two definitions, in the offset service and in the shards:
 //
 // 1. Of two definitions with one id, the later one counts.
 // 2. Of two ids with one name, the later one keeps the name. The other one is set aside, and nothing is merged.

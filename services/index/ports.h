@@ -32,13 +32,11 @@ struct ShardLog {
       : name(std::move(shard)), log(its_log), address(std::move(its_address)) {}
   ShardLog(const char* shard) : ShardLog(std::string(shard)) {}  // NOLINT
   std::string name;
-  uint64_t log;         // identity of the log; 0: an earlier version says none, which passes for any
+  uint64_t log;         // identity of the log; 0: it is still being created, and passes for any
   std::string address;  // where the process is that leads it, for whoever has to find it; "": not known
-  uint32_t format_version = kFirstFormatVersion;          // of the log
+  uint32_t format_version = kOldestRunningFormat;         // of the log; a new one may not have one yet, and says 1
   uint32_t newest_format_version = kNewestFormatVersion;  // that its program knows
   bool is_empty = false;                                  // it has no topic and no group
-  LogPosition applied;                                    // how far the log is committed and applied; 0: an earlier version does not say
-  // Earlier versions do not say the rest.
   uint64_t leadership = 0;  // as in a Sighting
   // The same, once the leader has compared its log with the store's progress. Until then, it is where the part begins that nobody has compared.
   LogPosition position;
@@ -54,7 +52,7 @@ struct StoreMark {
   std::vector<std::string> shards;  // those in use
   bool is_reminded = false;         // set by the shard: DefinitionStore::Remind() has told this leadership all that it knows
   std::vector<uint64_t> deletions = {};  // set by the shard: the versions of the unconfirmed deletions that its log has
-  Term term = {};                        // of the store; 0: an earlier version does not say
+  Term term = {};                        // of the store
   History history = {};                  // of the store
   Drains drains = {};                    // set by the store
 };
@@ -71,7 +69,7 @@ class ProgressStore {
   // The same answer for a claimant, without another claim. Errors as Write.
   virtual void ReadAll(ShardLog shard, Term term, Done<std::vector<QueueProgress>> done) { Claim(std::move(shard), term, std::move(done)); }
   // While the answer to Claim() is on its way: the part of it that belongs to one group, and the lineage. Errors: Aborted (the claim is not stored yet),
-  // OutOfRange (the group has too much progress to be read by itself), Unimplemented (an earlier version), Unavailable.
+  // OutOfRange (the group has too much progress to be read by itself), Unavailable.
   virtual void ReadGroup(ShardLog /*shard*/, Term /*term*/, std::string /*group*/, Done<std::vector<QueueProgress>> done) {
     std::move(done)(absl::UnimplementedError("progress comes only with the claim"));
   }
@@ -86,7 +84,7 @@ class ProgressStore {
 
 struct DefinitionEvent {
   // kTopicDeleted and kGroupDeleted are final. One that can come back is a kTopic or kGroup with a hidden name (deleted.h).
-  // kAllNamed, from format version 3 on: a new watch has told all topics, groups and deletions.
+  // kAllNamed: a new watch has told all topics, groups and deletions.
   enum Kind { kTopic, kTopicDeleted, kGroup, kGroupDeleted, kSubscription, kFormat, kAllNamed } kind = kTopic;
   TopicDefinition topic;  // kTopic; for kTopicDeleted: name, id and version only
   GroupDefinition group;  // kGroup; for kGroupDeleted: name and version only
@@ -115,10 +113,6 @@ struct HolderReport {
 struct Definitions {
   std::vector<TopicDefinition> topics;
   std::vector<GroupDefinition> groups;
-};
-// A topic of which a shard and the store say what cannot both be true, and why in a sentence.
-struct Conflict {
-  std::string topic, why;
 };
 
 // Names a deleted topic or group.
@@ -156,8 +150,6 @@ class DefinitionStore {
   // Closes every topic of the shard, and lets no new one begin there; or (`drain` false) takes it into use for new topics again. OK when all definitions
   // say so: may be repeated. NotFound; FailedPrecondition: there is no other shard.
   virtual void DrainShard(std::string shard, bool drain, DoneStatus done) = 0;
-  // For brokers of 0.2.0 and 0.3.0, whose other calls have no drains. Takes the newer ones of `given`, and answers all.
-  virtual void ExchangeDrains(Drains /*given*/, Done<Drains> done) { std::move(done)(absl::UnimplementedError("this store keeps no drains")); }
   virtual void DeleteTopic(std::string name, DoneStatus done) = 0;
   virtual void GetTopic(std::string name, Done<TopicDefinition> done) = 0;
   virtual void ListTopics(Done<std::vector<TopicDefinition>> done) = 0;
@@ -167,22 +159,21 @@ class DefinitionStore {
   virtual void DeleteGroup(std::string name, DoneStatus done) = 0;
   virtual void GetGroup(std::string name, Done<GroupDefinition> done) = 0;
   virtual void ListGroups(Done<std::vector<GroupDefinition>> done) = 0;
-  // These three need format version 3. NotFound; FailedPrecondition: several had that name; AlreadyExists: the new name is in use.
+  // Errors of these three: NotFound; FailedPrecondition: several had that name; AlreadyExists: the new name is in use.
   virtual void ListDeleted(Done<std::vector<DeletedRow>> done) { std::move(done)(std::vector<DeletedRow>()); }
   virtual void Undelete(Undeletion /*undeletion*/, DoneStatus done) { std::move(done)(absl::UnimplementedError("this store keeps nothing that was deleted")); }
   virtual void Purge(DeletedRef /*what*/, DoneStatus done) { std::move(done)(absl::UnimplementedError("this store keeps nothing that was deleted")); }
-  // All that a shard knows. What the store lacks, or has older, because it was started with older data or none, it takes as it is; not what was deleted. Answers what it
-  // cannot take.
-  virtual void Remind(Definitions /*known*/, Done<std::vector<Conflict>> done) { std::move(done)(std::vector<Conflict>()); }
+  // All that a shard knows. What the store lacks, or has older, because it was started with older data or none, it takes as it is; not what was deleted.
+  virtual void Remind(Definitions /*known*/, DoneStatus done) { std::move(done)(absl::OkStatus()); }
 
   // The operator gives up what this log has lost, or what only this shard knows while the store waits for it. `log` is a shard's name or "offset".
   // May be repeated. NotFound.
   virtual void AcceptLoss(std::string /*log*/, DoneStatus done) { std::move(done)(absl::UnimplementedError("this store keeps no losses")); }
 
   // Stores `wanted` under a new version, unless a newer version than `wanted.version` is stored already. Answers what is stored then. So a caller that
-  // gets something else than it wanted decides again. The store sets `created` where it is unset. NotFound; FailedPrecondition: the format is too old.
+  // gets something else than it wanted decides again. The store sets `created` where it is unset. NotFound.
   virtual void PutSubscription(SubscriptionDefinition wanted, Done<SubscriptionDefinition> done) = 0;
-  // Removed ones too. FailedPrecondition: the format is too old.
+  // Removed ones too.
   virtual void ListSubscriptions(SubscriptionPage page, Done<std::vector<SubscriptionDefinition>> done) = 0;
   // The caller has made sure that every process knows this format version. May be repeated.
   virtual void RaiseFormat(uint32_t version, DoneStatus done) = 0;

@@ -220,6 +220,7 @@ void PutIn(QueueProgress& whole, absl::Span<const QueueProgress> changes) {
     whole.skipped = copy.skipped;
     whole.generation = copy.generation;
     whole.group_id = copy.group_id;
+    whole.deleted = copy.deleted;
     whole.had_consumer = copy.had_consumer;
     whole.start = copy.start;
     whole.without_session = copy.without_session;

@@ -82,12 +82,12 @@ struct QueueProgress {
   // What the members ask for, if they differ: only in whole copies of the topic's first queue. In copies and changes of any queue, entries of
   // kind SQL with `#OFFSET` say where the group goes back to if the log loses its dead letters or retries (docs/formats.md).
   std::vector<MemberWish> members;
-  std::optional<QueueCounts> counts;  // from format version 2 on, in changes too
+  std::optional<QueueCounts> counts;  // in changes too; the logs of format version 1 have none
   std::vector<SavedLine> lines = {};  // stored only beside `counts`. They save the next leader asking the index, and may be left out
   uint64_t generation = 0;            // stored only beside `counts`: SubscriptionTable::GenerationOf() of what it belongs to; 0: unknown
   std::optional<absl::Time> start = {};  // stored only beside `counts`: it has offered all messages that were stored since then
   std::string skipped = {};           // stored only beside `counts`: where filters have skipped messages (broker::SkippedMessages)
-  uint64_t group_id = 0;              // from format version 3 on: IdOf() its group, because names change hands; 0: unknown
+  uint64_t group_id = 0;              // IdOf() its group, because names change hands; 0: written before format version 3
   std::vector<MemberWish> without_session = {};  // stored only beside `counts`, in the first queue: what such callers ask for, which no silence ends
   friend bool operator==(const QueueProgress&, const QueueProgress&) = default;
 };

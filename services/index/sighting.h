@@ -19,7 +19,7 @@ namespace fulmar::index {
 struct Sighting {
   std::string shard = {};   // Empty if the offset service was seen.
   uint64_t log = 0;         // The identity of a shard's log.
-  uint64_t leadership = 0;  // Tells leaders with the same term apart. 0: an earlier version does not say it.
+  uint64_t leadership = 0;  // Tells leaders with the same term apart.
   Term term = {};
   LogPosition position = {};
   Term noted_in = {};  // The shard's own term, if it is the witness.

@@ -182,16 +182,4 @@ absl::StatusOr<SubscriptionDefinition> DecodeSubscription(std::string_view bytes
   return subscription;
 }
 
-absl::Status SubscriptionsNeedFinalizing() {
-  return absl::FailedPreconditionError(
-      "subscriptions need format version 2, and this cluster has version 1: upgrade all its processes, and run "
-      "`fulmarctl cluster finalize`");
-}
-
-absl::Status SettingFiltersNeedsFinalizing() {
-  return absl::FailedPreconditionError(
-      "setting a subscription's filters needs format version 3: upgrade all processes of the cluster, and run "
-      "`fulmarctl cluster finalize`");
-}
-
 }  // namespace fulmar::index

@@ -68,7 +68,7 @@ struct SubscriptionDefinition {
   SubscriptionOrigin origin = SubscriptionOrigin::kClient;
   absl::Time start = absl::InfinitePast();  // it begins with the first message that was stored then or later
   std::vector<SubscribedFilter> filters;
-  absl::Time filters_set;  // when an operator last did that; it needs format version 3
+  absl::Time filters_set;  // when an operator last did that
   // An operator has deleted it. The record stays as long as group and topic do, for shards that were away.
   bool removed = false;
   uint64_t earlier_removed = 0;  // the version with which the subscription before this one, or its group, was deleted
@@ -99,14 +99,6 @@ inline absl::Time StartOfSubscription(const GroupDefinition& group) {
   return group.from == StartFrom::kLatest ? group.created : absl::InfinitePast();
 }
 
-// For a group that turns out to be the same as one that was `created` at another time.
-inline void MoveToGroup(absl::Time created, SubscriptionDefinition& subscription) {
-  const bool was_deleted_between = created < TimeOfVersion(subscription.earlier_removed);
-  if (subscription.start == subscription.group_created && created < subscription.start && !was_deleted_between)
-    subscription.start = created;
-  subscription.group_created = created;
-}
-
 // `heard` has a higher version than `known`, but may come from an offset service that had lost `known`. Returns it with
 // the beginning that counts: of one that follows a deletion, or else the earlier one.
 SubscriptionDefinition Merge(const GroupDefinition& group, const SubscriptionDefinition& known,
@@ -115,10 +107,6 @@ SubscriptionDefinition Merge(const GroupDefinition& group, const SubscriptionDef
 // Tagged fields, drawn in docs/formats.md. Errors: DataLoss.
 std::string Encode(const SubscriptionDefinition& subscription);
 absl::StatusOr<SubscriptionDefinition> DecodeSubscription(std::string_view bytes);
-
-// What a cluster answers before it has the format for subscriptions: FailedPrecondition, with the remedy.
-absl::Status SubscriptionsNeedFinalizing();
-absl::Status SettingFiltersNeedsFinalizing();
 
 }  // namespace fulmar::index
 

@@ -1,10 +1,16 @@
 fulmar_library(fulmar_offset HOT
-  SRCS definition_watches.cc ledger.cc ledger_records.cc log_compaction.cc offset_claims.cc offset_core.cc offset_definitions.cc offset_ledger.cc offset_moves.cc
-    names.cc offset_deleted.cc offset_drains.cc offset_merging.cc offset_reminders.cc offset_state.cc offset_subscriptions.cc records.cc recovery.cc recovery_record.cc
+  SRCS
+    state/ledger_records.cc state/offset_state.cc state/records.cc state/recovery_record.cc
+    core/appender.cc core/cluster_format.cc core/context.cc core/leadership.cc core/log_compaction.cc
+    shards/claimants.cc shards/drain_keeper.cc shards/placement.cc shards/recovery.cc
+    definitions/definition_watches.cc definitions/deletions.cc definitions/groups.cc definitions/names.cc definitions/reminders.cc
+    definitions/rounds.cc definitions/subscriptions.cc definitions/topics.cc
+    ledger.cc offset_core.cc offset_parts.cc shard_reports.cc stored_progress.cc
   DEPS fulmar_log fulmar_index)
 
 fulmar_test(offset_test HOT
-  SRCS ledger_test.cc offset_claims_test.cc offset_core_test.cc offset_drains_test.cc offset_moves_test.cc offset_subscriptions_test.cc offset_torture_test.cc records_test.cc recovery_test.cc
+  SRCS ledger_test.cc offset_claims_test.cc offset_core_test.cc offset_drains_test.cc offset_migration_test.cc offset_moves_test.cc offset_subscriptions_test.cc offset_torture_test.cc
+    recovery_test.cc state/records_test.cc
   DEPS fulmar_offset fulmar_sim
   LABELS unit core)
 

@@ -9,7 +9,7 @@
 #include "services/common/base/status.h"
 #include "services/index/definitions.h"
 #include "services/index/rows/keys.h"
-#include "services/offset/records.h"
+#include "services/offset/state/records.h"
 
 namespace fulmar::offset {
 namespace {
@@ -39,7 +39,7 @@ absl::Status Ledger::CheckTime(absl::Duration& time, absl::Duration by_default, 
 }
 
 absl::StatusOr<std::optional<LedgerEntry>> Ledger::Find(const Key& key) const {
-  const std::optional<std::string> bytes = host_.kv.Get(LedgerKey(key.first, key.second));
+  const std::optional<std::string> bytes = context_.env.kv.Get(LedgerKey(key.first, key.second));
   if (!bytes.has_value()) return std::nullopt;
   FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(*bytes));
   FULMAR_ASSIGN_OR_RETURN(LedgerEntry entry, DecodeLedgerEntry(stored.body));
@@ -59,7 +59,7 @@ void Ledger::Enqueue(Key key, Call call) {
 }
 
 void Ledger::RunFirst(const Key& key) {
-  host_.when_open([this, key](absl::Status status) {
+  appender_.WhenOpen([this, key](absl::Status status) {
     Call& call = lines_.find(key)->second.front();
     absl::StatusOr<std::optional<LedgerEntry>> there = status.ok() ? Find(key) : status;
     if (!there.ok()) {
@@ -73,7 +73,7 @@ void Ledger::RunFirst(const Key& key) {
       std::move(finish)(absl::OkStatus(), *std::move(there));
       return EndFirst(key);
     }
-    host_.append(change->type, std::move(change->body), [this, key](absl::Status appended) {
+    appender_.Append(change->type, std::move(change->body), [this, key](absl::Status appended) {
       absl::StatusOr<std::optional<LedgerEntry>> now = appended.ok() ? Find(key) : appended;
       Finish finish = std::move(lines_.find(key)->second.front().finish);
       std::move(finish)(now.status(), now.ok() ? *std::move(now) : std::nullopt);
@@ -90,11 +90,16 @@ void Ledger::EndFirst(const Key& key) {
     lines_.erase(line);
   } else {
     // Not from inside: a long line of calls that need no record would be as deep.
-    host_.after(absl::ZeroDuration(), [this, key] { RunFirst(key); });
+    context_.env.shard.After(absl::ZeroDuration(), [this, key] { RunFirst(key); });
   }
 }
 
 // ---- calls
+
+uint64_t Ledger::NewToken() {
+  DefinitionCounters counters{.version = std::max(context_.state.counters().version, last_token_)};
+  return last_token_ = context_.NewVersion(counters);
+}
 
 void Ledger::Begin(offset::LedgerBegin begin, index::Done<LedgerBegun> done) {
   absl::Status bad = CheckKey(begin.group, begin.key);
@@ -120,11 +125,11 @@ void Ledger::Begin(offset::LedgerBegin begin, index::Done<LedgerBegun> done) {
       *outcome = LedgerBegun::Outcome::kHeld;
       return std::nullopt;
     }
-    if (!host_.has_space()) {
+    if (!has_space_) {
       *no_space = true;
       return std::nullopt;
     }
-    if (entry.token == 0) entry.token = host_.new_token();
+    if (entry.token == 0) entry.token = NewToken();
     entry.group = begin.group;
     entry.key = begin.key;
     entry.holder = begin.holder;
@@ -214,16 +219,16 @@ void Ledger::Get(std::string group, std::string key, index::Done<LedgerEntry> do
 void Ledger::StartCleaning() { CleanLater(options_.cleanup_interval); }
 
 void Ledger::CleanLater(absl::Duration pause) {
-  host_.after(pause, [this] { Clean(); });
+  context_.env.shard.After(pause, [this] { Clean(); });
 }
 
 void Ledger::Clean() {
-  if (!host_.leading()) return CleanLater(options_.cleanup_interval);
+  if (!leadership_.leads()) return CleanLater(options_.cleanup_interval);
   const int64_t now_ms = NowMs();
   LedgerRemoval removal;
   bool more = false;
   {
-    const auto it = host_.kv.Scan(std::string(1, kLedgerEndKind), std::string(1, kLedgerEndKind + 1));
+    const auto it = context_.env.kv.Scan(std::string(1, kLedgerEndKind), std::string(1, kLedgerEndKind + 1));
     // Keys that a call is changing are left for the next time, and bounded like what is removed.
     for (size_t looked = 0; it->Valid(); it->Next(), ++looked) {
       const absl::StatusOr<LedgerEnd> end = DecodeLedgerEndKey(it->key());
@@ -233,7 +238,7 @@ void Ledger::Clean() {
         break;
       }
       if (lines_.contains({end->group, end->key})) continue;
-      const std::optional<std::string> bytes = host_.kv.Get(LedgerKey(end->group, end->key));
+      const std::optional<std::string> bytes = context_.env.kv.Get(LedgerKey(end->group, end->key));
       if (!bytes.has_value()) continue;
       const auto stored = index::DecodeStored(*bytes);
       const auto entry = stored.ok() ? DecodeLedgerEntry(stored->body) : stored.status();
@@ -242,9 +247,9 @@ void Ledger::Clean() {
   }
   if (removal.items.empty()) return CleanLater(options_.cleanup_interval);
   counts_.removed += removal.items.size();
-  host_.when_open([this, more, body = Encode(removal)](absl::Status status) mutable {
+  appender_.WhenOpen([this, more, body = Encode(removal)](absl::Status status) mutable {
     if (!status.ok()) return CleanLater(options_.cleanup_interval);
-    host_.append(RecordType::kLedgerRemoved, std::move(body), [this, more](absl::Status appended) {
+    appender_.Append(RecordType::kLedgerRemoved, std::move(body), [this, more](absl::Status appended) {
       CleanLater(more && appended.ok() ? absl::ZeroDuration() : options_.cleanup_interval);
     });
   });

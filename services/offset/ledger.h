@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -16,22 +15,13 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "services/common/system/clock.h"
-#include "services/index/store/kv_store.h"
 #include "services/index/ports.h"
-#include "services/log/api/replicated_log.h"
-#include "services/offset/ledger_records.h"
+#include "services/offset/core/appender.h"
+#include "services/offset/core/context.h"
+#include "services/offset/core/leadership.h"
+#include "services/offset/state/ledger_records.h"
 
 namespace fulmar::offset {
-
-struct LedgerOptions {
-  absl::Duration default_lease = absl::Minutes(1), min_lease = absl::Seconds(1), max_lease = absl::Hours(12);
-  absl::Duration default_ttl = absl::Hours(7 * 24), min_ttl = absl::Seconds(1), max_ttl = absl::Hours(90 * 24);
-  size_t max_key_bytes = 256, max_holder_bytes = 256, max_result_bytes = 4096;
-  size_t max_waiting = 10000;   // calls whose key another call is changing; more are refused with TooManyRequests
-  absl::Duration cleanup_interval = absl::Seconds(1);
-  size_t cleanup_slice = 512;   // entries that one record removes; between two slices others get their turn
-};
 
 struct LedgerBegin {
   std::string group, key;
@@ -73,26 +63,17 @@ class LedgerStore {
 //        └─────────────────┘      └──┘        by others after the lease, with a greater token
 //          Abandon(token), TTL
 //
-// A token is greater than every token given before it, of any key, and from format version 3 on also after a loss of data. What to do is
+// A token is greater than every token given before it, of any key, also after a loss of data. What to do is
 // decided here by the leader, one change of a key at a time; a record says the whole new entry. Entries live in the store, nothing in memory but
 // calls that are under way. What is over is removed in slices, by records.
+// Owns:    the calls under way, and the last token.
 // Borrows: everything given. Threads: the shard executor.
 class Ledger {
  public:
-  struct Host {
-    common::Clock& clock;
-    const index::KvStore& kv;  // as of what is applied
-    // Runs it when a record may be appended, maybe at once; not OK: with the reason why never.
-    std::function<void(absl::AnyInvocable<void(absl::Status) &&>)> when_open;
-    // Done: applied, or (maybe) not.
-    std::function<void(log::RecordType, std::string body, absl::AnyInvocable<void(absl::Status) &&>)> append;
-    std::function<void(absl::Duration, absl::AnyInvocable<void() &&>)> after;
-    std::function<bool()> leading;
-    std::function<bool()> has_space;  // else nothing new is begun; what is begun may be completed
-    std::function<uint64_t()> new_token;  // 0: the record's position gives it
-  };
-  Ledger(LedgerOptions options, Host host) : options_(options), host_(std::move(host)) {}
+  Ledger(const Context& context, Appender& appender, const Leadership& leadership) : context_(context), appender_(appender), leadership_(leadership) {}
 
+  // Without space, nothing new is begun, so that what is begun can be completed.
+  void OnSpace(bool exhausted) { has_space_ = !exhausted; }
   // Begins to remove what is over, for ever.
   void StartCleaning();
 
@@ -126,17 +107,22 @@ class Ledger {
 
   absl::Status CheckKey(const std::string& group, const std::string& key) const;
   absl::Status CheckTime(absl::Duration& time, absl::Duration by_default, absl::Duration min, absl::Duration max, std::string_view what) const;
-  int64_t NowMs() const { return absl::ToUnixMillis(host_.clock.Now()); }
+  int64_t NowMs() const { return absl::ToUnixMillis(context_.env.clock.Now()); }
   // Null: never there, or over.
   absl::StatusOr<std::optional<LedgerEntry>> Find(const Key& key) const;
   void Enqueue(Key key, Call call);
   void RunFirst(const Key& key);
   void EndFirst(const Key& key);
+  uint64_t NewToken();
   void CleanLater(absl::Duration pause);
   void Clean();
 
-  const LedgerOptions options_;
-  const Host host_;
+  const Context& context_;
+  const LedgerOptions& options_ = context_.options.ledger;
+  Appender& appender_;
+  const Leadership& leadership_;
+  bool has_space_ = true;
+  uint64_t last_token_ = 0;  // perhaps not applied yet
   std::map<Key, std::deque<Call>> lines_;  // the first of each is under way
   size_t waiting_ = 0;
   Counts counts_;

@@ -22,9 +22,8 @@ using ::testing::IsEmpty;
 
 class OffsetClaimsTest : public ::testing::Test {
  protected:
-  explicit OffsetClaimsTest(uint32_t format_version = kNewestFormatVersion)
+  OffsetClaimsTest()
       : trace_(__FILE__, __LINE__, absl::StrCat("FULMAR_SEED=", sim::TestSeed())), node_(sim::TestSeed()) {
-    node_.options().first_format_version = format_version;
     FULMAR_CHECK(node_.Start().ok());
   }
 
@@ -48,10 +47,10 @@ class OffsetClaimsTest : public ::testing::Test {
     node_.core().ReadGroup(shard, Term{term}, "g", OffsetNode::Into(answer));
     return node_.Wait(answer);
   }
-  std::vector<index::Conflict> Remind(index::Definitions known) {
-    auto answer = OffsetNode::NewAnswer<absl::StatusOr<std::vector<index::Conflict>>>();
+  absl::Status Remind(index::Definitions known) {
+    auto answer = OffsetNode::NewAnswer<absl::Status>();
     node_.core().Remind(std::move(known), OffsetNode::Into(answer));
-    return node_.Wait(answer).value();
+    return node_.Wait(answer);
   }
   index::QueueProgress At(int64_t cursor) const {
     return {.group = "g", .topic_id = topic_, .cursor = cursor, .sequence = static_cast<uint64_t>(cursor)};
@@ -151,7 +150,7 @@ TEST_F(OffsetClaimsTest, ATermThatNoLogCanHaveComeToIsRefusedAndChangesNothing) 
   ASSERT_TRUE(Claim(first_, 7).ok());
   MakeTopicAndGroup();
 
-  const absl::Status refused = Claim({"s", 0, ""}, (int64_t{1} << 62) - 1).status();
+  const absl::Status refused = Claim({"s", first_.log, ""}, (int64_t{1} << 62) - 1).status();
 
   EXPECT_THAT(std::string(refused.message()), AllOf(HasSubstr("term 7"), HasSubstr("4611686018427387903")));
   EXPECT_TRUE(Write(first_, 7, 5).ok());
@@ -165,19 +164,6 @@ TEST_F(OffsetClaimsTest, ACopyOfALogInTheSameTermIsRefusedWithBothAddresses) {
   EXPECT_THAT(std::string(Claim(copy, 2).status().message()),
               AllOf(HasSubstr("10.0.0.1:8081"), HasSubstr("10.0.0.7:8081")));
   EXPECT_TRUE(Claim(first_, 2).ok()) << "the same leader may ask again";
-}
-
-// A rolling upgrade: some say which log they have, others do not.
-TEST_F(OffsetClaimsTest, BrokersOfAnEarlierVersionPassForTheLogThatIsThere) {
-  const ShardLog earlier{"s"};
-  ASSERT_TRUE(Claim(earlier, 1).ok());
-  MakeTopicAndGroup();
-  ASSERT_TRUE(Write(earlier, 1, 5).ok());
-
-  EXPECT_THAT(Claim(first_, 2).value(), ElementsAre(At(5)));
-  ASSERT_TRUE(Write(first_, 2, 6).ok());
-  EXPECT_THAT(Claim(earlier, 3).value(), ElementsAre(At(6)));
-  EXPECT_FALSE(Claim(earlier, 2).ok());
 }
 
 // --- An offset service that returns with older data: here a second one, which never knew.
@@ -225,13 +211,13 @@ TEST_F(OffsetClaimsTest, WhatShardsHaveAndTheServiceHasLostComesBackUnlessItWasD
   const index::TopicDefinition lost{
       .name = "lost", .topic_id = 77, .version = 5, .queues = 3, .shards = {"s"}, .created = absl::FromUnixSeconds(9)};
 
-  EXPECT_THAT(Remind({.topics = {deleted, lost}, .groups = {group, {.name = "h", .version = 6}}}), IsEmpty());
+  EXPECT_TRUE(Remind({.topics = {deleted, lost}, .groups = {group, {.name = "h", .version = 6}}}).ok());
 
   EXPECT_EQ(node_.GetTopic("lost").value(), lost) << "with its version, so that a newer one can still replace it";
   EXPECT_FALSE(node_.GetTopic("deleted").ok());
   EXPECT_TRUE(node_.EnsureGroup("g").value().suspended);
   const uint64_t version = node_.EnsureGroup("h").value().version;
-  EXPECT_THAT(Remind({.topics = {lost}, .groups = {group, {.name = "h", .version = 6}}}), IsEmpty())
+  EXPECT_TRUE(Remind({.topics = {lost}, .groups = {group, {.name = "h", .version = 6}}}).ok())
       << "another shard says the same";
   EXPECT_EQ(node_.EnsureGroup("h").value().version, version);
 }
@@ -243,8 +229,8 @@ TEST_F(OffsetClaimsTest, OfTwoTopicsWithOneNameTheEarlierOneIsSetAside) {
   later.topic_id = 3;
   ++later.version;
 
-  EXPECT_THAT(Remind({.topics = {later}, .groups = {}}), IsEmpty());
-  EXPECT_THAT(Remind({.topics = {earlier}, .groups = {}}), IsEmpty());
+  EXPECT_TRUE(Remind({.topics = {later}, .groups = {}}).ok());
+  EXPECT_TRUE(Remind({.topics = {earlier}, .groups = {}}).ok());
 
   EXPECT_EQ(node_.GetTopic("t").value(), later);
   auto answer = OffsetNode::NewAnswer<absl::StatusOr<std::vector<index::DeletedRow>>>();
@@ -255,45 +241,8 @@ TEST_F(OffsetClaimsTest, OfTwoTopicsWithOneNameTheEarlierOneIsSetAside) {
   EXPECT_EQ(rows[0].until, absl::InfiniteFuture());
 }
 
-class MergingClaimsTest : public OffsetClaimsTest {
- protected:
-  MergingClaimsTest() : OffsetClaimsTest(kFormatWithSubscriptions) {}
-};
-
-TEST_F(MergingClaimsTest, ATopicThatWasMadeAgainMeanwhileIsNotMixedWithTheOneThatWasLost) {
-  ASSERT_TRUE(Claim(first_, 1).ok());
-  const index::TopicDefinition made = node_.EnsureTopic("t").value(), other = node_.EnsureTopic("other").value();
-  index::TopicDefinition same_name = made, same_id = other;
-  same_name.topic_id = 3;
-  same_id.name = "before";
-
-  const std::vector<index::Conflict> conflicts = Remind({.topics = {same_name, same_id}, .groups = {}});
-
-  ASSERT_EQ(conflicts.size(), 2u);
-  EXPECT_THAT(conflicts[0].why + conflicts[1].why,
-              AllOf(HasSubstr("'t'"), HasSubstr("'before'"), HasSubstr("'other'")));
-  EXPECT_EQ(node_.GetTopic("t").value(), made);
-  EXPECT_FALSE(node_.GetTopic("before").ok());
-}
-
-TEST_F(MergingClaimsTest, ATopicThatWasCreatedLaterReplacesItsNamesakeOnceItsVersionIsHigher) {
-  ASSERT_TRUE(Claim(first_, 1).ok());
-  const index::TopicDefinition earlier = node_.EnsureTopic("t").value();
-  index::TopicDefinition later = earlier;
-  later.topic_id = 3;
-  later.created += absl::Seconds(1);
-
-  EXPECT_THAT(Remind({.topics = {later}, .groups = {}}), IsEmpty());
-  EXPECT_EQ(node_.GetTopic("t").value(), earlier);
-
-  ++later.version;
-  EXPECT_THAT(Remind({.topics = {later}, .groups = {}}), IsEmpty());
-  EXPECT_EQ(Remind({.topics = {earlier}, .groups = {}}).size(), 1U);
-  EXPECT_EQ(node_.GetTopic("t").value(), later);
-}
-
 TEST_F(OffsetClaimsTest, OneGroupIsReadWithTheLineageAndWithoutTheOthers) {
-  ASSERT_TRUE(Claim("s", 1).ok());
+  ASSERT_TRUE(node_.Claim("s", 1).ok());
   MakeTopicAndGroup();
   ASSERT_TRUE(node_.EnsureGroup("g2").ok());
   index::QueueProgress other = At(9), lineage = index::EmptyLineage();
@@ -317,7 +266,7 @@ TEST_F(OffsetClaimsTest, OnlyTheShardWhoseClaimIsStoredReadsAGroup) {
 }
 
 TEST_F(OffsetClaimsTest, AGroupWithVeryMuchProgressIsNotReadByItself) {
-  ASSERT_TRUE(Claim("s", 1).ok());
+  ASSERT_TRUE(node_.Claim("s", 1).ok());
   MakeTopicAndGroup();
   OffsetNode::Progress entries(1025, At(1));
   for (size_t i = 0; i < entries.size(); ++i) entries[i].instance = absl::StrCat("client-", i);

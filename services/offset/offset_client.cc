@@ -41,7 +41,6 @@ void SetClaimant(Request& request, index::ShardLog shard, Term term, const std::
   request.mutable_format()->set_version(shard.format_version);
   request.mutable_format()->set_newest(shard.newest_format_version);
   request.mutable_format()->set_is_empty(shard.is_empty);
-  request.mutable_format()->set_applied(shard.applied.value);
   request.mutable_format()->set_leadership(shard.leadership);
   request.mutable_format()->set_position(shard.position.value);
   request.mutable_format()->set_history(EncodeHistory(shard.history));
@@ -224,19 +223,13 @@ void OffsetClient::Renew(index::ShardLog shard, Term term, index::StoreMark seen
   request.mutable_deletions()->Assign(seen.deletions.begin(), seen.deletions.end());
   calls_->Unary<v1::RenewClaimRequest, v1::RenewClaimResponse>(
       "RenewClaim", request,
-      [calls = calls_, own = request.format().drains(), done = std::move(done)](absl::StatusOr<v1::RenewClaimResponse> response) mutable {
+      [done = std::move(done)](absl::StatusOr<v1::RenewClaimResponse> response) mutable {
         if (!response.ok()) return std::move(done)(response.status());
         index::StoreMark mark{
             .leadership = response->leadership(), .position = response->position(), .shards = {response->shards().begin(), response->shards().end()},
             .term = {response->term()}, .drains = FromProto(response->drains())};
         ParseHistory(response->history(), mark.history);
-        if (response->has_drains()) return std::move(done)(std::move(mark));
-        // Versions 0.2.0 and 0.3.0 have a call for them.
-        auto add_drains = [mark = std::move(mark), done = std::move(done)](const absl::StatusOr<v1::DrainMarks>& drains) mutable {
-          if (drains.ok()) mark.drains = FromProto(*drains);
-          std::move(done)(std::move(mark));
-        };
-        calls->Unary<v1::DrainMarks, v1::DrainMarks>("ExchangeDrains", own, std::move(add_drains), Calls::Patience::kNone);
+        std::move(done)(std::move(mark));
       },
       Calls::Patience::kNone);  // repeated anyway
 }
@@ -261,7 +254,7 @@ void OffsetClient::HasCaughtUp(std::string shard, uint32_t topic_id, std::string
 // Finds out what the service lacks, and sends that alone: as a rule it lacks nothing.
 class OffsetClient::Reminder : public std::enable_shared_from_this<Reminder> {
  public:
-  Reminder(std::shared_ptr<Calls> calls, index::Definitions known, index::Done<std::vector<index::Conflict>> done)
+  Reminder(std::shared_ptr<Calls> calls, index::Definitions known, index::DoneStatus done)
       : calls_(std::move(calls)), known_(std::move(known)), done_(std::move(done)) {}
 
   void RemoveWhatIsThere(const std::vector<TopicDefinition>& topics) {
@@ -287,25 +280,23 @@ class OffsetClient::Reminder : public std::enable_shared_from_this<Reminder> {
     for (; !known_.topics.empty() && request.topics_size() < kAtOnce; known_.topics.pop_back()) request.add_topics(index::Encode(known_.topics.back()));
     for (; !known_.groups.empty() && request.groups_size() < kAtOnce; known_.groups.pop_back()) request.add_groups(index::Encode(known_.groups.back()));
     std::reverse(request.mutable_groups()->begin(), request.mutable_groups()->end());  // the order of two with one name counts
-    if (request.topics_size() == 0 && request.groups_size() == 0) return Finish(std::move(conflicts_));
+    if (request.topics_size() == 0 && request.groups_size() == 0) return Finish(absl::OkStatus());
     calls_->Unary<v1::TakeBackDefinitionsRequest, v1::TakeBackDefinitionsResponse>(
         "TakeBackDefinitions", request, [self = shared_from_this()](const absl::StatusOr<v1::TakeBackDefinitionsResponse>& response) {
           if (!response.ok()) return self->Finish(response.status());
-          for (const auto& conflict : response->conflicts()) self->conflicts_.push_back({conflict.topic(), conflict.why()});
           self->SendNext();
         });
   }
-  void Finish(absl::StatusOr<std::vector<index::Conflict>> result) { std::move(done_)(std::move(result)); }
+  void Finish(absl::Status result) { std::move(done_)(std::move(result)); }
 
  private:
   static constexpr int kAtOnce = 500;
   const std::shared_ptr<Calls> calls_;
   index::Definitions known_;
-  std::vector<index::Conflict> conflicts_;
-  index::Done<std::vector<index::Conflict>> done_;
+  index::DoneStatus done_;
 };
 
-void OffsetClient::Remind(index::Definitions known, index::Done<std::vector<index::Conflict>> done) {
+void OffsetClient::Remind(index::Definitions known, index::DoneStatus done) {
   const auto reminder = std::make_shared<Reminder>(calls_, std::move(known), std::move(done));
   ListTopics([this, reminder](const absl::StatusOr<std::vector<TopicDefinition>>& topics) {
     if (!topics.ok()) return reminder->Finish(topics.status());
@@ -463,19 +454,12 @@ void OffsetClient::Purge(index::DeletedRef what, index::DoneStatus done) {
 
 // --- Subscriptions, and the format version.
 
-namespace {
-
-// A service of an earlier version lacks these methods.
-absl::Status InWordsOfSubscriptions(const absl::Status& status) { return absl::IsUnimplemented(status) ? index::SubscriptionsNeedFinalizing() : status; }
-
-}  // namespace
-
 void OffsetClient::PutSubscription(index::SubscriptionDefinition wanted, index::Done<index::SubscriptionDefinition> done) {
   v1::PutSubscriptionRequest request;
   request.set_subscription(index::Encode(wanted));
   calls_->Unary<v1::PutSubscriptionRequest, v1::PutSubscriptionResponse>(
       "PutSubscription", request, [done = std::move(done)](absl::StatusOr<v1::PutSubscriptionResponse> response) mutable {
-        if (!response.ok()) return std::move(done)(InWordsOfSubscriptions(response.status()));
+        if (!response.ok()) return std::move(done)(response.status());
         std::move(done)(NotOurs(index::DecodeSubscription(response->subscription())));
       });
 }
@@ -487,7 +471,7 @@ void OffsetClient::ListSubscriptions(index::SubscriptionPage page, index::Done<s
   request.set_only_its_group(page.only_its_group);
   calls_->Unary<v1::ListSubscriptionsRequest, v1::ListSubscriptionsResponse>(
       "ListSubscriptions", request, [done = std::move(done)](absl::StatusOr<v1::ListSubscriptionsResponse> response) mutable {
-        if (!response.ok()) return std::move(done)(InWordsOfSubscriptions(response.status()));
+        if (!response.ok()) return std::move(done)(response.status());
         std::vector<index::SubscriptionDefinition> all;
         for (const std::string& bytes : response->subscriptions()) {
           absl::StatusOr<index::SubscriptionDefinition> one = NotOurs(index::DecodeSubscription(bytes));

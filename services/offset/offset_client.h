@@ -66,7 +66,7 @@ class OffsetClient final : public index::ProgressStore, public index::Definition
   void ListDeleted(index::Done<std::vector<index::DeletedRow>> done) override;
   void Undelete(index::Undeletion undeletion, index::DoneStatus done) override;
   void Purge(index::DeletedRef what, index::DoneStatus done) override;
-  void Remind(index::Definitions known, index::Done<std::vector<index::Conflict>> done) override;
+  void Remind(index::Definitions known, index::DoneStatus done) override;
   void AcceptLoss(std::string log, index::DoneStatus done) override;
   void PutSubscription(index::SubscriptionDefinition wanted, index::Done<index::SubscriptionDefinition> done) override;
   void ListSubscriptions(index::SubscriptionPage page, index::Done<std::vector<index::SubscriptionDefinition>> done) override;

@@ -64,10 +64,11 @@ class Seen {
  public:
   auto Into() {
     return [this](const DefinitionEvent& event) {
+      if (event.kind == DefinitionEvent::kFormat || event.kind == DefinitionEvent::kAllNamed) return;
       absl::MutexLock lock(&mutex_);
       const bool topic = event.kind == DefinitionEvent::kTopic || event.kind == DefinitionEvent::kTopicDeleted;
-      const bool deleted = event.kind == DefinitionEvent::kTopicDeleted || event.kind == DefinitionEvent::kGroupDeleted;
-      events_.push_back(absl::StrCat(deleted ? "no " : "", topic ? event.topic.name : event.group.name));
+      const bool deleted = event.topic.deleted || event.group.deleted;
+      events_.push_back(absl::StrCat(deleted ? "no " : "", topic ? index::LastNameOf(event.topic) : index::LastNameOf(event.group)));
     };
   }
   // Waits until `event` was seen last.
@@ -137,7 +138,9 @@ class OffsetClientTest : public ::testing::Test {
 
   absl::StatusOr<std::vector<QueueProgress>> Claim(int64_t term) {
     Waiter<absl::StatusOr<std::vector<QueueProgress>>> answer;
-    client_->Claim("s", Term{term}, answer.Into());
+    index::ShardLog shard("s");
+    shard.is_empty = true;
+    client_->Claim(shard, Term{term}, answer.Into());
     return answer.Get();
   }
   absl::Status Write(int64_t term, std::vector<QueueProgress> entries) {
@@ -331,7 +334,7 @@ TEST_F(OffsetClientTest, AReplicaWhoseDiskFailsEndsItsWatches) {
   context.set_deadline(std::chrono::system_clock::now() + absl::ToChronoSeconds(kPatience));
   const auto watch = stub->WatchDefinitions(&context, v1::WatchDefinitionsRequest());
   v1::WatchDefinitionsResponse event;
-  ASSERT_TRUE(watch->Read(&event));
+  while (!event.all_named()) ASSERT_TRUE(watch->Read(&event));
 
   files_.FailNth(sim::FileOp::kSync, 1, "segments");
   EXPECT_EQ(EnsureTopic("b").status().code(), absl::StatusCode::kDataLoss);

@@ -30,7 +30,12 @@ QueueProgress ProgressOf(std::string group, uint32_t topic_id, int64_t cursor, i
 class OffsetCoreTest : public ::testing::Test {
  protected:
   OffsetCoreTest() : trace_(__FILE__, __LINE__, absl::StrCat("FULMAR_SEED=", sim::TestSeed())), node_(sim::TestSeed()) {
+    node_.options().deleted.keep = absl::ZeroDuration();
     FULMAR_CHECK(node_.Start().ok());
+  }
+  void PurgeTopic(const std::string& name) {
+    ASSERT_TRUE(node_.DeleteTopic(name).ok());
+    node_.PurgeDeleted();
   }
   // One shard, claimed with term 1.
   void Claim() { ASSERT_TRUE(node_.Claim("s", 1).ok()); }
@@ -179,7 +184,7 @@ TEST_F(OffsetCoreTest, ATopicOfAnotherTypeLiesOnAsManyShardsAsOneThatWasMadeSo) 
 TEST_F(OffsetCoreTest, TopicIdsAreNeverReusedNotEvenAfterDeletionAndRestart) {
   Claim();
   const uint32_t first = Topic("t");
-  ASSERT_TRUE(node_.DeleteTopic("t").ok());
+  PurgeTopic("t");
   EXPECT_EQ(V2CodeOf(node_.GetTopic("t").status()), 40402);
 
   node_.LosePower();
@@ -200,6 +205,8 @@ TEST_F(OffsetCoreTest, ManyChangesOfOneObjectInOneTurnTakePlaceInTheirOrder) {
   node_.core().DeleteTopic("t", note("delete"));
   node_.core().GetTopic("t", note("get"));
   node_.core().EnsureTopic({.name = "t"}, note("ensure"));
+  node_.scheduler().RunFor(absl::Seconds(1));
+  node_.PurgeDeleted();
   node_.scheduler().RunFor(absl::Seconds(1));
 
   EXPECT_THAT(order, testing::UnorderedElementsAre("delete failed", "get failed", "ensure", "other", "delete", "ensure"));
@@ -358,6 +365,7 @@ TEST_F(OffsetCoreTest, DeletingAGroupRemovesItsProgressAndNoOther) {
   ASSERT_TRUE(node_.Write("s", 1, {ProgressOf("g", topic, 1), ProgressOf("g2", topic, 1)}).ok());
 
   ASSERT_TRUE(node_.DeleteGroup("g").ok());
+  node_.PurgeDeleted();
 
   EXPECT_THAT(node_.Claim("s", 1).value(), ElementsAre(ProgressOf("g2", topic, 1)));
   Group("g");
@@ -372,7 +380,7 @@ TEST_F(OffsetCoreTest, DeletingATopicRemovesItsProgressAndNoOther) {
   ASSERT_TRUE(node_.Write("s", 1, {ProgressOf("g", topic, 1), ProgressOf("g", topic, 1, 3), ProgressOf("h", topic, 1),
                                    ProgressOf("g", other, 1), ProgressOf("h", other, 1)}).ok());
 
-  ASSERT_TRUE(node_.DeleteTopic("t").ok());
+  PurgeTopic("t");
 
   EXPECT_THAT(node_.Claim("s", 1).value(), ElementsAre(ProgressOf("g", other, 1), ProgressOf("h", other, 1)));
 }
@@ -389,6 +397,7 @@ TEST_F(OffsetCoreTest, ProgressThatRacesTheDeletionOfItsGroupDoesNotOutliveIt) {
   EXPECT_TRUE(node_.Wait(deleted).ok());
   EXPECT_TRUE(node_.Wait(written).ok());
   EXPECT_EQ(node_.Status().dropped_entries, 1u);
+  node_.PurgeDeleted();
   Group("g");
   EXPECT_THAT(node_.Claim("s", 1).value(), IsEmpty());
 }
@@ -397,10 +406,10 @@ TEST_F(OffsetCoreTest, ProgressThatRacesTheDeletionOfItsGroupDoesNotOutliveIt) {
 
 std::string Describe(const DefinitionEvent& event) {
   switch (event.kind) {
-    case DefinitionEvent::kTopic: return absl::StrCat("topic ", event.topic.name);
-    case DefinitionEvent::kTopicDeleted: return absl::StrCat("no topic ", event.topic.name);
-    case DefinitionEvent::kGroup: return absl::StrCat("group ", event.group.name);
-    case DefinitionEvent::kGroupDeleted: return absl::StrCat("no group ", event.group.name);
+    case DefinitionEvent::kTopic: return absl::StrCat(event.topic.deleted ? "no " : "", "topic ", index::LastNameOf(event.topic));
+    case DefinitionEvent::kTopicDeleted: return absl::StrCat("purged topic ", event.topic.topic_id);
+    case DefinitionEvent::kGroup: return absl::StrCat(event.group.deleted ? "no " : "", "group ", index::LastNameOf(event.group));
+    case DefinitionEvent::kGroupDeleted: return absl::StrCat("purged group ", event.group.name);
     case DefinitionEvent::kSubscription: return absl::StrCat("subscription of ", event.subscription.group);
     case DefinitionEvent::kFormat: return absl::StrCat("format ", event.format_version);
     case DefinitionEvent::kAllNamed: return "all named";
@@ -421,18 +430,18 @@ TEST_F(OffsetCoreTest, AWatchGivesWhatExistsThenEachChangeInOrder) {
   Topic("u");
   ASSERT_TRUE(node_.DeleteGroup("g").ok());
 
-  EXPECT_THAT(events, ElementsAre("topic t", "group g", "no topic gone", "topic u", "no group g"));
+  EXPECT_THAT(events, ElementsAre("format 5", "topic t", "group g", "no topic gone", "all named", "topic u", "no group g"));
 }
 
 TEST_F(OffsetCoreTest, AWatchThatComesBackLearnsOfDeletionsSinceItsVersion) {
   Claim();
   Topic("a");
-  Topic("b");
+  const uint32_t b = Topic("b");
   uint64_t version = 0;
   auto first = node_.core().WatchDefinitions(0, [&version](const DefinitionEvent& event) { version = event.topic.version; });
-  ASSERT_TRUE(node_.DeleteTopic("a").ok());
+  PurgeTopic("a");
   first.reset();
-  ASSERT_TRUE(node_.DeleteTopic("b").ok());
+  PurgeTopic("b");
   node_.LosePower();
   ASSERT_TRUE(node_.Start().ok());
   std::vector<std::string> events;
@@ -440,13 +449,13 @@ TEST_F(OffsetCoreTest, AWatchThatComesBackLearnsOfDeletionsSinceItsVersion) {
   auto watch = node_.core().WatchDefinitions(version, [&events](DefinitionEvent event) { events.push_back(Describe(event)); });
   node_.scheduler().RunFor(absl::Seconds(1));
 
-  EXPECT_THAT(events, ElementsAre("no topic b"));
+  EXPECT_THAT(events, ElementsAre("format 5", absl::StrCat("purged topic ", b), "all named"));
 }
 
 TEST_F(OffsetCoreTest, ADestroyedWatchIsSilent) {
   Claim();
   int events = 0;
-  auto watch = node_.core().WatchDefinitions(0, [&events](DefinitionEvent) { ++events; });
+  auto watch = node_.core().WatchDefinitions(0, [&events](const DefinitionEvent& event) { events += event.kind == DefinitionEvent::kTopic; });
   Topic("t");
   EXPECT_EQ(events, 1);
 
@@ -461,16 +470,17 @@ TEST_F(OffsetCoreTest, OnlyTheNewestDeletionsAreRemembered) {
   node_.options().max_deletions = 2;
   ASSERT_TRUE(node_.Start().ok());
   Claim();
+  std::vector<std::string> purges;
   for (const char* name : {"a", "b", "c"}) {
-    Topic(name);
-    ASSERT_TRUE(node_.DeleteTopic(name).ok());
+    purges.push_back(absl::StrCat("purged topic ", Topic(name)));
+    PurgeTopic(name);
   }
   std::vector<std::string> events;
 
   auto watch = node_.core().WatchDefinitions(0, [&events](DefinitionEvent event) { events.push_back(Describe(event)); });
   node_.scheduler().RunFor(absl::Seconds(1));
 
-  EXPECT_THAT(events, ElementsAre("no topic b", "no topic c"));
+  EXPECT_THAT(events, ElementsAre("format 5", purges[1], purges[2], "all named"));
 }
 
 // --- Life.

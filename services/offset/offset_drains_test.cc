@@ -1,5 +1,5 @@
 // Goal: the newest drain or cancellation counts, whether the service or a shard has it. Method: the test plays the
-// shards of a real service, in the format version before the drains' record and in the one with it.
+// shards of a real service, in both format versions that servers run in.
 #include <string>
 #include <vector>
 
@@ -78,7 +78,7 @@ class OffsetDrainsTest : public ::testing::TestWithParam<uint32_t> {
   int64_t term_ = 0;
   int topics_ = 0;
 };
-INSTANTIATE_TEST_SUITE_P(Formats, OffsetDrainsTest, ::testing::Values(kFormatWithDrains - 1, kFormatWithDrains));
+INSTANTIATE_TEST_SUITE_P(Formats, OffsetDrainsTest, ::testing::Values(kOldestRunningFormat, kNewestFormatVersion));
 
 TEST_P(OffsetDrainsTest, ARestoredServiceGoesOnWithoutAShardThatWasDrainedSinceItsBackup) {
   ASSERT_TRUE(node_.Ensure({.name = "deleted-since", .shards = {"b"}}).ok());
@@ -148,7 +148,7 @@ TEST_P(OffsetDrainsTest, ACommandOutranksAMarkFromAClockThatWasAhead) {
 TEST_P(OffsetDrainsTest, ADrainOutlastsFinalisingAndCompaction) {
   ASSERT_TRUE(node_.Drain("b").ok());
   auto raised = OffsetNode::NewAnswer<absl::Status>();
-  node_.core().RaiseFormat(kFormatWithDrains, OffsetNode::Into(raised));
+  node_.core().RaiseFormat(kNewestFormatVersion, OffsetNode::Into(raised));
   ASSERT_TRUE(node_.Wait(raised).ok());
   const Drains drains = Report("a");
   ASSERT_THAT(drains, ElementsAre(Key("b")));
@@ -163,15 +163,12 @@ TEST_P(OffsetDrainsTest, ADrainOutlastsFinalisingAndCompaction) {
   EXPECT_EQ(Report("a"), drains);
 }
 
-TEST_P(OffsetDrainsTest, AnOlderBrokerGivesItsMarksWithACallOfTheirOwnAndImpossibleOnesAreIgnored) {
+TEST_P(OffsetDrainsTest, ImpossibleMarksAreIgnored) {
   const Drains drained = Later(/*drained=*/true);
   Drains given = drained;
   given.insert({{"a", {true, UINT64_MAX}}, {"c", {true, 0}}, {"no shard", {true, 1}}});
-  auto answer = OffsetNode::NewAnswer<absl::StatusOr<Drains>>();
 
-  node_.core().ExchangeDrains(given, OffsetNode::Into(answer));
-
-  EXPECT_EQ(node_.Wait(answer).value(), drained);
+  EXPECT_EQ(Report("a", given), drained);
   EXPECT_THAT(ShardsOfNewTopic(), ElementsAre("a"));
 }
 

@@ -5,9 +5,9 @@
 #include <string_view>
 
 #include "services/common/base/status.h"
-#include "services/offset/ledger_records.h"
-#include "services/offset/records.h"
-#include "services/offset/recovery_record.h"
+#include "services/offset/state/ledger_records.h"
+#include "services/offset/state/records.h"
+#include "services/offset/state/recovery_record.h"
 
 using namespace fulmar::offset;  // NOLINT: this file is one function
 

@@ -133,10 +133,9 @@ class WatchReply final : public common::ServerWriter<v1::WatchDefinitionsRespons
 template <class Request>
 index::ShardLog LogOf(const Request& request) {
   index::ShardLog log(request.shard(), request.log(), request.address());
-  log.format_version = FormatVersionOf(request.format().version());
-  log.newest_format_version = FormatVersionOf(request.format().newest());
+  log.format_version = request.format().version();
+  log.newest_format_version = request.format().newest();
   log.is_empty = request.format().is_empty();
-  log.applied = {request.format().applied()};
   log.leadership = request.format().leadership();
   log.position = {request.format().position()};
   ParseHistory(request.format().history(), log.history);
@@ -203,7 +202,6 @@ OffsetHandler::OffsetHandler(OffsetCore& core) : RpcService("fulmar.offset.v1.Of
   AddChecked<&OffsetHandler::UpdateTopic>("UpdateTopic");
   AddChecked<&OffsetHandler::ReportHolder>("ReportHolder");
   AddChecked<&OffsetHandler::DrainShard>("DrainShard");
-  AddChecked<&OffsetHandler::ExchangeDrains>("ExchangeDrains");
   AddChecked<&OffsetHandler::DeleteTopic>("DeleteTopic");
   AddChecked<&OffsetHandler::GetTopic>("GetTopic");
   AddChecked<&OffsetHandler::ListTopics>("ListTopics");
@@ -315,13 +313,6 @@ void OffsetHandler::DrainShard(common::UnaryCall* call, const v1::DrainShardRequ
   core_.DrainShard(request->shard(), request->drain(), FinishWith(call));
 }
 
-void OffsetHandler::ExchangeDrains(common::UnaryCall* call, const v1::DrainMarks* request, v1::DrainMarks* response) {
-  core_.ExchangeDrains(FromProto(*request), [call, response](const absl::StatusOr<index::Drains>& drains) {
-    if (drains.ok()) *response = ToProto(*drains);
-    FinishWith(call)(drains.status());
-  });
-}
-
 void OffsetHandler::DeleteTopic(common::UnaryCall* call, const v1::DeleteTopicRequest* request, v1::DeleteTopicResponse*) {
   core_.DeleteTopic(request->name(), FinishWith(call));
 }
@@ -373,7 +364,7 @@ void OffsetHandler::ListGroups(common::ServerCall* call, const v1::ListGroupsReq
   });
 }
 
-void OffsetHandler::TakeBackDefinitions(common::UnaryCall* call, const v1::TakeBackDefinitionsRequest* request, v1::TakeBackDefinitionsResponse* response) {
+void OffsetHandler::TakeBackDefinitions(common::UnaryCall* call, const v1::TakeBackDefinitionsRequest* request, v1::TakeBackDefinitionsResponse*) {
   index::Definitions known;
   for (const std::string& bytes : request->topics()) {
     absl::StatusOr<TopicDefinition> topic = index::DecodeTopic(bytes);
@@ -385,16 +376,7 @@ void OffsetHandler::TakeBackDefinitions(common::UnaryCall* call, const v1::TakeB
     if (!group.ok()) return FinishWith(call)(BadRequest(group.status()));
     known.groups.push_back(*std::move(group));
   }
-  core_.Remind(std::move(known), [call, response](const absl::StatusOr<std::vector<index::Conflict>>& conflicts) {
-    if (conflicts.ok()) {
-      for (const index::Conflict& conflict : *conflicts) {
-        v1::TakeBackDefinitionsResponse::Conflict& out = *response->add_conflicts();
-        out.set_topic(conflict.topic);
-        out.set_why(conflict.why);
-      }
-    }
-    call->Finish(ToGrpc(conflicts.status(), call->context()));
-  });
+  core_.Remind(std::move(known), FinishWith(call));
 }
 
 void OffsetHandler::ListDeleted(common::UnaryCall* call, const v1::ListDeletedRequest*, v1::ListDeletedResponse* response) {

@@ -32,7 +32,6 @@ class OffsetHandler final : public common::RpcService {
   void UpdateTopic(common::UnaryCall* call, const v1::UpdateTopicRequest* request, v1::UpdateTopicResponse* response);
   void ReportHolder(common::UnaryCall* call, const v1::ReportHolderRequest* request, v1::ReportHolderResponse* response);
   void DrainShard(common::UnaryCall* call, const v1::DrainShardRequest* request, v1::DrainShardResponse* response);
-  void ExchangeDrains(common::UnaryCall* call, const v1::DrainMarks* request, v1::DrainMarks* response);
   void DeleteTopic(common::UnaryCall* call, const v1::DeleteTopicRequest* request, v1::DeleteTopicResponse* response);
   void GetTopic(common::UnaryCall* call, const v1::GetTopicRequest* request, v1::GetTopicResponse* response);
   void ListTopics(common::ServerCall* call, const v1::ListTopicsRequest* request);

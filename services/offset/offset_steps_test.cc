@@ -25,6 +25,7 @@ class OffsetStepsTest : public testing::Test {
     auto kv = std::make_unique<index::StepCountingKv>();
     kv_ = kv.get();
     node_.UseIndex(std::move(kv));
+    node_.options().deleted.keep = absl::ZeroDuration();
     Start();
     ASSERT_TRUE(node_.Claim("s", 1).ok());
     const std::vector<uint32_t> topics = {node_.EnsureTopic("even")->topic_id, node_.EnsureTopic("odd")->topic_id};
@@ -75,25 +76,26 @@ TEST_F(OffsetStepsTest, AClaimGetsAllProgressInBoundedSteps) {
 
 TEST_F(OffsetStepsTest, GroupsAreListedAndRemindedOfInBoundedSteps) {
   const auto listed = OffsetNode::NewAnswer<absl::StatusOr<std::vector<index::GroupDefinition>>>();
-  const auto conflicts = OffsetNode::NewAnswer<absl::StatusOr<std::vector<index::Conflict>>>();
+  const auto reminded = OffsetNode::NewAnswer<absl::Status>();
 
   node_.core().ListGroups(OffsetNode::Into(listed));
   Watch();
   index::Definitions known{.groups = node_.Wait(listed).value()};
   known.groups.push_back({.name = "lost"});
-  node_.core().Remind(known, OffsetNode::Into(conflicts));
+  node_.core().Remind(known, OffsetNode::Into(reminded));
   Watch();
 
   EXPECT_EQ(std::ssize(known.groups), kGroups + 1);
-  EXPECT_TRUE(node_.Wait(conflicts).ok());
+  EXPECT_TRUE(node_.Wait(reminded).ok());
   EXPECT_EQ(node_.Status().sizes.groups, size_t{kGroups + 1});
 }
 
 TEST_F(OffsetStepsTest, AWatchGetsEverythingInBoundedStepsAndThenWhatChangedMeanwhile) {
   std::vector<uint64_t> versions;
   node_.reader().Pause();
-  const auto watch = node_.core().WatchDefinitions(
-      0, [&](const index::DefinitionEvent& event) { versions.push_back(VersionOf(event)); });
+  const auto watch = node_.core().WatchDefinitions(0, [&](const index::DefinitionEvent& event) {
+    if (VersionOf(event) != 0) versions.push_back(VersionOf(event));
+  });
   Watch();
   ASSERT_TRUE(node_.DeleteGroup("g7").ok());
 
@@ -107,12 +109,15 @@ TEST_F(OffsetStepsTest, AWatchGetsEverythingInBoundedStepsAndThenWhatChangedMean
 TEST_F(OffsetStepsTest, TheProgressOfADeletedTopicGoesInBoundedSteps) {
   node_.core().DeleteTopic("odd", [](const absl::Status& deleted) { EXPECT_TRUE(deleted.ok()); });
   Watch();
+  node_.ConfirmDeletions("s", 1);
+  Watch();
 
   EXPECT_EQ(RowsOfProgress(), kGroups / 2);
 }
 
 TEST_F(OffsetStepsTest, WhatACrashLeavesOfThatProgressIsNeverClaimedAndGoesToo) {
   ASSERT_TRUE(node_.DeleteTopic("odd").ok());
+  node_.PurgeDeleted();
   ASSERT_TRUE(kv_->Flush().ok());
   node_.Kill();
   ASSERT_GT(RowsOfProgress(), kGroups / 2);

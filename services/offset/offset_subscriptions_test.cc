@@ -14,7 +14,10 @@ using index::SubscriptionDefinition;
 
 class OffsetSubscriptionsTest : public ::testing::Test {
  protected:
-  OffsetSubscriptionsTest() : node_(sim::TestSeed(), /*segment_bytes=*/64 << 10) { FULMAR_CHECK(node_.Start().ok()); }
+  OffsetSubscriptionsTest() : node_(sim::TestSeed(), /*segment_bytes=*/64 << 10) {
+    node_.options().deleted.keep = absl::ZeroDuration();
+    FULMAR_CHECK(node_.Start().ok());
+  }
 
   template <class T, class Call>
   T Ask(Call call) {
@@ -31,7 +34,7 @@ class OffsetSubscriptionsTest : public ::testing::Test {
     return Ask<Claimed>([&](auto done) { node_.core().Claim(shard, Term{term}, done); }).status();
   }
   absl::Status Finalize() {
-    return Ask<absl::Status>([&](auto done) { node_.core().RaiseFormat(2, done); });
+    return Ask<absl::Status>([&](auto done) { node_.core().RaiseFormat(5, done); });
   }
   SubscriptionDefinition New(const std::string& group, const std::string& topic) {
     return {.group = group,
@@ -51,36 +54,35 @@ class OffsetSubscriptionsTest : public ::testing::Test {
 };
 
 TEST_F(OffsetSubscriptionsTest, ANewClusterGetsTheNewestVersion) {
-  ASSERT_TRUE(Claim(1, 2, /*is_empty=*/true).ok());
-  EXPECT_EQ(node_.core().format_version(), 2);
+  ASSERT_TRUE(Claim(4, 5, /*is_empty=*/true).ok());
+  EXPECT_EQ(node_.core().format_version(), 5);
 }
 
 TEST_F(OffsetSubscriptionsTest, ANewClusterWithAnOlderBrokerDoesNot) {
-  ASSERT_TRUE(Claim(1, 1, /*is_empty=*/true).ok());
-  EXPECT_EQ(node_.core().format_version(), 1);
+  ASSERT_TRUE(Claim(1, 4, /*is_empty=*/true).ok());
+  EXPECT_EQ(node_.core().format_version(), 4);
 }
 
 TEST_F(OffsetSubscriptionsTest, AServiceThatLostItsDataTakesTheVersionOfItsShards) {
-  ASSERT_TRUE(Claim(1, 2, /*is_empty=*/false).ok());
-  EXPECT_EQ(node_.core().format_version(), 1) << "that upgrade was not final";
-  ASSERT_TRUE(Claim(2, 2, /*is_empty=*/false, 2).ok());
-  EXPECT_EQ(node_.core().format_version(), 2);
+  ASSERT_TRUE(Claim(4, 5, /*is_empty=*/false).ok());
+  EXPECT_EQ(node_.core().format_version(), 4) << "that upgrade was not final";
+  ASSERT_TRUE(Claim(5, 5, /*is_empty=*/false, 2).ok());
+  EXPECT_EQ(node_.core().format_version(), 5);
 }
 
-TEST_F(OffsetSubscriptionsTest, FinalizingBringsSubscriptionsAndRefusesOlderBrokers) {
-  ASSERT_TRUE(Claim(1, 1, /*is_empty=*/false).ok());
-  EXPECT_THAT(std::string(Put(New("g", "t")).status().message()), ::testing::HasSubstr("fulmarctl cluster finalize"));
+TEST_F(OffsetSubscriptionsTest, FinalizingLastsAndRefusesOlderBrokers) {
+  ASSERT_TRUE(Claim(4, 4, /*is_empty=*/true).ok());
   ASSERT_TRUE(Finalize().ok());
   ASSERT_TRUE(Finalize().ok());
   node_.LosePower();
   ASSERT_TRUE(node_.Start().ok());
 
   EXPECT_TRUE(Put(New("g", "t")).ok());
-  EXPECT_THAT(std::string(Claim(1, 1, false, 2).message()), ::testing::HasSubstr("start it with the newer program"));
+  EXPECT_THAT(std::string(Claim(4, 4, false, 2).message()), ::testing::HasSubstr("start it with the newer program"));
 }
 
 TEST_F(OffsetSubscriptionsTest, AChangeThatIsBasedOnAnOlderVersionGetsTheStoredOne) {
-  ASSERT_TRUE(Claim(1, 2, /*is_empty=*/true).ok());
+  ASSERT_TRUE(Claim(4, 5, /*is_empty=*/true).ok());
   SubscriptionDefinition of_a = Put(New("g", "t")).value(), of_b = of_a;
   of_a.filters = {{.wish = {.expression = "a"}, .shards = {"a"}}};
   of_b.filters = {{.wish = {.expression = "b"}, .shards = {"b"}}};
@@ -90,11 +92,12 @@ TEST_F(OffsetSubscriptionsTest, AChangeThatIsBasedOnAnOlderVersionGetsTheStoredO
 }
 
 TEST_F(OffsetSubscriptionsTest, TheyEndWithTheirGroupOrTopic) {
-  ASSERT_TRUE(Claim(1, 2, /*is_empty=*/true).ok());
+  ASSERT_TRUE(Claim(4, 5, /*is_empty=*/true).ok());
   const SubscriptionDefinition of_old_group = Put(New("g", "t")).value(), kept = Put(New("h", "t")).value();
   ASSERT_TRUE(Put(New("h", "u")).ok());
   ASSERT_TRUE(node_.DeleteGroup("g").ok());
   ASSERT_TRUE(node_.DeleteTopic("u").ok());
+  node_.PurgeDeleted("a");
   node_.scheduler().RunFor(absl::Seconds(1));
   ASSERT_TRUE(node_.EnsureGroup("g").ok());
   EXPECT_TRUE(absl::IsNotFound(Put(of_old_group).status()));
@@ -102,20 +105,16 @@ TEST_F(OffsetSubscriptionsTest, TheyEndWithTheirGroupOrTopic) {
 }
 
 TEST_F(OffsetSubscriptionsTest, ThoseOfACrowdedTopicAreGoneAtOnceAndStaySoAcrossACrash) {
-  ASSERT_TRUE(Claim(1, 2, /*is_empty=*/true).ok());
+  ASSERT_TRUE(Claim(4, 5, /*is_empty=*/true).ok());
   const SubscriptionDefinition kept = Put(New("h", "u")).value();
   for (int i = 0; i < 2000; ++i) ASSERT_TRUE(Put(New(std::to_string(i), "t")).ok());
   std::vector<SubscriptionDefinition> watched;
-  std::unique_ptr<index::DefinitionStore::Watch> watch;
 
-  ASSERT_TRUE(Ask<absl::Status>([&](auto done) {
-                node_.core().DeleteTopic("t", [&, done](const absl::Status& deleted) mutable {
-                  watch = node_.core().WatchDefinitions(0, [&](const index::DefinitionEvent& event) {
-                    if (event.kind == index::DefinitionEvent::kSubscription) watched.push_back(event.subscription);
-                  });
-                  done(deleted);
-                });
-              }).ok());
+  ASSERT_TRUE(node_.DeleteTopic("t").ok());
+  node_.PurgeDeleted("a");
+  auto watch = node_.core().WatchDefinitions(0, [&](const index::DefinitionEvent& event) {
+    if (event.kind == index::DefinitionEvent::kSubscription) watched.push_back(event.subscription);
+  });
   EXPECT_THAT(List(), ::testing::ElementsAre(kept));
   ASSERT_TRUE(node_.scheduler().RunUntil([&] { return !watched.empty(); }, absl::Seconds(1)));
   watch.reset();
@@ -127,7 +126,7 @@ TEST_F(OffsetSubscriptionsTest, ThoseOfACrowdedTopicAreGoneAtOnceAndStaySoAcross
 }
 
 TEST_F(OffsetSubscriptionsTest, AWatchBeginsWithTheVersionAndHasEverySubscriptionAlsoOfALargeCluster) {
-  ASSERT_TRUE(Claim(1, 2, /*is_empty=*/true).ok());
+  ASSERT_TRUE(Claim(4, 5, /*is_empty=*/true).ok());
   for (const int groups : {1, 600}) {
     for (int i = 0; i < groups; ++i) ASSERT_TRUE(Put(New(std::to_string(i), "t")).ok());
     using Event = index::DefinitionEvent;
@@ -140,7 +139,7 @@ TEST_F(OffsetSubscriptionsTest, AWatchBeginsWithTheVersionAndHasEverySubscriptio
 }
 
 TEST_F(OffsetSubscriptionsTest, VersionAndSubscriptionsOutlastTheSegmentsThatStoredThem) {
-  ASSERT_TRUE(Claim(1, 2, /*is_empty=*/true).ok());
+  ASSERT_TRUE(Claim(4, 5, /*is_empty=*/true).ok());
   const SubscriptionDefinition early = Put(New("g", "t")).value();
   SubscriptionDefinition busy = Put(New("h", "t")).value();
   for (int i = 0; i < 3000 && node_.Status().log.begin.value < (128 << 10); ++i) {
@@ -154,7 +153,7 @@ TEST_F(OffsetSubscriptionsTest, VersionAndSubscriptionsOutlastTheSegmentsThatSto
   ASSERT_TRUE(node_.Start().ok());
 
   EXPECT_THAT(List(), ::testing::ElementsAre(early, busy));
-  EXPECT_EQ(node_.core().format_version(), 2);
+  EXPECT_EQ(node_.core().format_version(), 5);
 }
 
 }  // namespace

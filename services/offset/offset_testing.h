@@ -25,6 +25,13 @@ namespace fulmar::offset {
 template <class T>
 using Answer = std::shared_ptr<std::optional<T>>;
 
+// A shard that begins with nothing, so the service does not wait for its report.
+inline index::ShardLog NewShard(std::string name) {
+  index::ShardLog shard(std::move(name));
+  shard.is_empty = true;
+  return shard;
+}
+
 // One simulated offset service: disk and index survive its lives.
 class OffsetNode {
  public:
@@ -159,6 +166,23 @@ class OffsetNode {
     core_->Claim(std::move(shard), Term{term}, Into(answer));
     return Wait(answer);
   }
+  absl::StatusOr<Progress> Claim(const std::string& shard, int64_t term) { return Claim(NewShard(shard), term); }
+  absl::StatusOr<Progress> Claim(const char* shard, int64_t term) { return Claim(NewShard(shard), term); }
+  // Begins the renewals with which a shard says that it has heard of all deletions.
+  void ConfirmDeletions(const std::string& shard, int64_t term) {
+    core_->Renew(shard, Term{term}, {}, [this, shard, term, deletions = VersionsOfDeletions()](absl::StatusOr<index::StoreMark> seen) {
+      if (!seen.ok()) return;
+      seen->is_reminded = true;
+      seen->deletions = deletions;
+      core_->Renew(shard, Term{term}, *seen, [](const auto&) {});
+    });
+  }
+  // The same for the only shard of a service that keeps nothing (DeletionOptions::keep). It returns as soon as the last purge is applied.
+  void PurgeDeleted(const std::string& shard = "s", int64_t term = 1) {
+    ConfirmDeletions(shard, term);
+    const auto has_none = [this](const std::string& prefix) { return !kv_->Scan(prefix, index::PrefixEnd(prefix))->Valid(); };
+    FULMAR_CHECK(scheduler_.RunUntil([&] { return has_none(index::TopicKey(index::kHiddenPrefix)) && has_none(index::GroupKey(index::kHiddenPrefix)); }, absl::Seconds(30)));
+  }
   absl::Status Write(std::string shard, int64_t term, Progress entries) {
     auto answer = NewAnswer<absl::Status>();
     core_->Write(std::move(shard), Term{term}, std::move(entries), Into(answer));
@@ -188,6 +212,13 @@ class OffsetNode {
   }
 
  private:
+  std::vector<uint64_t> VersionsOfDeletions() const {
+    const auto state = OffsetState(*kv_, 0).CopyOf("gt")().value();
+    std::vector<uint64_t> versions;
+    for (const auto& [ref, deleted] : state->deleted().rows()) versions.push_back(deleted.version);
+    return versions;
+  }
+
   sim::SimClock clock_;
   sim::SeededRandom random_;
   sim::SimScheduler scheduler_;

@@ -21,10 +21,12 @@ constexpr int64_t kSegmentBytes = 16 << 10;
 // Sends random changes, one at a time per object, and remembers what may be there: the answered state, and the one on its way.
 class RandomClient {
  public:
-  explicit RandomClient(OffsetNode& node) : node_(node) {}
+  explicit RandomClient(OffsetNode& node) : node_(node) { node.options().deleted.keep = absl::ZeroDuration(); }
 
   void Claim() {
     term_ += 1;
+    ASSERT_TRUE(node_.Claim("s", term_).ok());
+    node_.PurgeDeleted("s", term_);
     const auto progress = node_.Claim("s", term_);
     ASSERT_TRUE(progress.ok()) << progress.status();
     Check(*progress);
@@ -41,6 +43,8 @@ class RandomClient {
       EnsureTopic(RandomTopic());
     } else if (choice < 13) {
       DeleteTopic(Hot() ? "t0" : RandomTopic());
+    } else if (choice < 18) {
+      node_.ConfirmDeletions("s", term_);
     } else {
       WriteProgress();
     }

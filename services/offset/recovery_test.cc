@@ -1,6 +1,6 @@
 // Goal: a service that has lost data changes no definition until every shard has reported, and a log that has lost data
 // says so until an operator has dealt with it. Method: the test plays the shards of a real service.
-#include "services/offset/recovery.h"
+#include "services/offset/shards/recovery.h"
 
 #include <string>
 #include <vector>
@@ -26,10 +26,10 @@ class RecoveryTest : public ::testing::Test {
  protected:
   RecoveryTest() { FULMAR_CHECK(node_.Start().ok()); }
 
-  static index::ShardLog LogOf(const std::string& shard, uint64_t identity, int64_t applied = 100) {
+  static index::ShardLog LogOf(const std::string& shard, uint64_t identity, int64_t position = 100) {
     index::ShardLog log(shard, identity, shard + ":8081");
     log.format_version = kNewestFormatVersion;
-    log.applied = {applied};
+    log.position = {position};
     return log;
   }
   static index::ShardLog Empty(index::ShardLog log) {
@@ -75,17 +75,6 @@ class RecoveryTest : public ::testing::Test {
   OffsetNode node_{sim::TestSeed()};
   const index::ShardLog a_ = LogOf("a", 0xa), b_ = LogOf("b", 0xb);
 };
-
-TEST(RecoveryOfOldBrokersTest, ANewShardThatCannotSayThatItIsEmptyIsNoSignOfALoss) {
-  OffsetNode node(sim::TestSeed());
-  ASSERT_TRUE(node.Start().ok());
-  index::ShardLog old("a", 0xa, "a:8081");
-  old.format_version = old.newest_format_version = 1;
-
-  ASSERT_TRUE(node.Claim(old, 1).ok());
-
-  EXPECT_TRUE(node.EnsureTopic("t").ok());
-}
 
 TEST_F(RecoveryTest, ARestoredServiceChangesNothingUntilEveryShardHasReported) {
   StartCluster();
@@ -213,12 +202,12 @@ TEST_F(RecoveryTest, AShardWithoutTopicsLosesNothing) {
 
 TEST_F(RecoveryTest, AShardThatHasBecomeShorterIsNamedUnlessItWasRestored) {
   StartCluster();
-  Report(LogOf("a", 0xa, /*applied=*/50), kRestored + 1);
-  Report(LogOf("b", 0xb, /*applied=*/50), 2);
-  Report(LogOf("b", 0xb, /*applied=*/500), 3);
+  Report(LogOf("a", 0xa, /*position=*/50), kRestored + 1);
+  Report(LogOf("b", 0xb, /*position=*/50), 2);
+  Report(LogOf("b", 0xb, /*position=*/500), 3);
   EXPECT_THAT(node_.Status().losses, ElementsAre(Key("b")));
 
-  Report(LogOf("b", 0xb, /*applied=*/70), kRestored + 1);
+  Report(LogOf("b", 0xb, /*position=*/70), kRestored + 1);
   EXPECT_THAT(node_.Status().losses, IsEmpty());
 }
 

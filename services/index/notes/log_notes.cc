@@ -89,13 +89,6 @@ std::vector<std::string> ShardsInNote(const QueueProgress& note) {
   return shards;
 }
 
-QueueProgress DrainsNote(const Drains& drains) {
-  QueueProgress note;
-  note.group = kDrainsGroup;
-  note.members.push_back({.expression = Encode(drains)});
-  return note;
-}
-
 Drains DrainsInNote(const QueueProgress& note) {
   return note.members.empty() ? Drains() : DecodeDrains(note.members.front().expression).value_or(Drains());
 }

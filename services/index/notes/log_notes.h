@@ -40,9 +40,8 @@ inline constexpr char kShardsGroup[] = "(shards)";
 QueueProgress ShardsNote(const std::vector<std::string>& shards);
 std::vector<std::string> ShardsInNote(const QueueProgress& note);
 
-// The drains, until format version 4 gives them a record.
+// Logs from before format version 4 have their drains in this note.
 inline constexpr char kDrainsGroup[] = "(drains)";
-QueueProgress DrainsNote(const Drains& drains);
 Drains DrainsInNote(const QueueProgress& note);
 
 // The last term in which a restored log has heard what became of its names (broker/base/name_changes.h).
