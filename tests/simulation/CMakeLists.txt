@@ -1,6 +1,6 @@
 # All in one thread: not `core`.
 fulmar_test(simulation_test OPTIMISED
-  SRCS changing_machines.cc channel_group.cc clients.cc cluster.cc finder.cc flipped_bits.cc full_disks.cc history.cc history_test.cc machine.cc mixed_group.cc older_data.cc other_folders.cc volume.cc offset_link.cc shortages.cc shortened_logs_test.cc sick_machines.cc simulation_test.cc
+  SRCS changing_machines.cc channel_group.cc clients.cc cluster.cc finder.cc flipped_bits.cc full_disks.cc history.cc history_test.cc machine.cc migration.cc mixed_group.cc older_data.cc other_folders.cc volume.cc offset_link.cc shortages.cc shortened_logs_test.cc sick_machines.cc simulation_test.cc
   DEPS fulmar_broker fulmar_members fulmar_offset fulmar_registry fulmar_sim)
 set_tests_properties(simulation_test PROPERTIES COST 100)  # the longest test starts first
 fulmar_seed_test(simulation_test *OlderData* 1)

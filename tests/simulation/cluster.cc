@@ -39,12 +39,12 @@ std::vector<std::string> ClosedSegments(Machine& machine) {
 
 Cluster::Cluster(uint64_t seed, int64_t pace, std::optional<uint32_t> format_version) : world_(seed, kAckWindow), clients_executor_(world_.scheduler, "clients") {
   world_.pace = pace;
-  world_.first_format_version = format_version.value_or(Below(2) == 0 ? kFirstFormatVersion : kNewestFormatVersion);  // a storm finalises an upgrade
+  world_.first_format_version = format_version.value_or(Below(2) == 0 ? kOldestRunningFormat : kNewestFormatVersion);  // a storm finalises an upgrade
   for (const uint64_t id : offsets_) world_.machines[id] = std::make_unique<OffsetMachine>(world_, id, offsets_);
   for (const uint64_t id : registries_) world_.machines[id] = std::make_unique<RegistryMachine>(world_, id);
   for (const uint64_t id : brokers_) world_.machines[id] = std::make_unique<BrokerMachine>(world_, id, kFirstShard, brokers_, BrokerMachine::Others{offsets_, registries_});
   for (const uint64_t id : second_shard_) world_.machines[id] = std::make_unique<BrokerMachine>(world_, id, kSecondShard, second_shard_, BrokerMachine::Others{offsets_, registries_});
-  world_.may_go_back = world_.first_format_version == kFirstFormatVersion;
+  world_.may_go_back = world_.first_format_version == kOldestRunningFormat;
   for (const auto& [id, machine] : world_.machines) machine->is_older = world_.may_go_back && Below(2) == 0;
   for (const auto& [id, machine] : world_.machines) GiveLists(*machine);
 }
@@ -110,7 +110,7 @@ void Cluster::Start() {
   for (const auto& consumer : consumers_) consumer->Start();
   mixed_ = std::make_unique<MixedGroup>(world_, clients_executor_, id, registries_, MixedGroup::Replicas{brokers_, second_shard_});
   mixed_->Start();
-  if (world_.first_format_version < kFormatWithChannels) return;
+  if (!has_channels_) return;
   make([&](auto done) { operator_->EnsureTopic({.name = ChannelGroup::kTopic, .type = index::TopicType::kLite, .queues = 2, .shards = {kFirstShard}}, std::move(done)); });
   make([&](auto done) {
     operator_->EnsureGroup({.name = ChannelGroup::kGroup, .retry = {.max_attempts = 10000, .delays = {}}, .channels = index::ChannelMode::kExclusive}, std::move(done));
@@ -173,7 +173,7 @@ void Cluster::RestartFaulted() {
   for (const auto& [id, machine] : world_.machines) {
     if (!machine->running() || machine->frozen()) continue;
     const Machine::Report report = machine->Ask();
-    if (report.format_version > kFirstFormatVersion && (world_.may_go_back || machine->is_older))
+    if (report.format_version > kOldestRunningFormat && (world_.may_go_back || machine->is_older))
       world_.history.Problem(absl::StrCat("replica ", id, " has a format version that the older program cannot read"));
     if (report.fault.ok()) continue;
     CheckIsNoShortage(id, report.fault);

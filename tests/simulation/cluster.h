@@ -21,7 +21,7 @@ namespace fulmar::simulation {
 // seed. First a storm, then calm weather in which everything must come right, then the last checks.
 class Cluster {
  public:
-  // Without a `format_version`, every second cluster is in an upgrade from the first one.
+  // Without a `format_version`, every second cluster is in an upgrade from the last release.
   explicit Cluster(uint64_t seed, int64_t pace = 1, std::optional<uint32_t> format_version = {});
   ~Cluster();
 
@@ -31,6 +31,12 @@ class Cluster {
   Mistakes& mistakes() { return world_.mistakes; }
 
   void Start();
+  // Instead of Start(): the cluster has run in this old format version, and all its processes have ended.
+  void BeginWithOldData(uint32_t format_version);
+  // Then the processes start without the operator's consent to migrate. None may serve.
+  void StartWithoutConsent();
+  // Or they start with it, while processes end and disks fill.
+  void MigrateAmidFaults();
   // Something breaks every second or so; all of it is mended in the end.
   void Storm(absl::Duration length);
   // Instead of a storm: the offset service returns as it was at the snapshot, or with empty disks, while topics are made and used.
@@ -131,7 +137,8 @@ class Cluster {
   std::vector<std::unique_ptr<Producer>> producers_;
   std::vector<std::unique_ptr<Consumer>> consumers_, consumers_elsewhere_;
   std::unique_ptr<MixedGroup> mixed_;
-  std::unique_ptr<ChannelGroup> channels_;  // null in a cluster that began before lite topics
+  std::unique_ptr<ChannelGroup> channels_;  // null without `has_channels_`
+  bool has_channels_ = true;
   std::unique_ptr<OffsetLink> operator_;  // makes and moves topics
   std::map<uint64_t, Volume> snapshots_;  // of the offset service, by machine
   bool offsets_stay_down_ = false;  // also against restarts that an earlier strike has planned

@@ -20,10 +20,8 @@ namespace fulmar::simulation {
 // Shards can be added and killed.
 class GrowingCluster {
  public:
-  GrowingCluster(uint64_t seed, broker::ShardOptions options, uint32_t format_version = kNewestFormatVersion)
-      : offsets_(seed), options_(std::move(options)) {
+  GrowingCluster(uint64_t seed, broker::ShardOptions options) : offsets_(seed), options_(std::move(options)) {
     offsets_.options().log.tick_interval = options_.log.tick_interval = absl::Minutes(10);  // hours pass quickly
-    offsets_.options().first_format_version = format_version;
     options_.log.dir = "/log";
     options_.log.segment_bytes = 1 << 20;
     FULMAR_CHECK(offsets_.Start().ok());

@@ -192,7 +192,7 @@ void History::Kept(const std::string& shard, const index::QueueProgress& progres
 
 void History::Claimed(const std::string& shard, const std::vector<index::QueueProgress>& progress) {
   std::map<InQueue, Cursor> now;
-  for (const index::QueueProgress& entry : progress)  // the first format version has no counts
+  for (const index::QueueProgress& entry : progress)
     now[{entry.group, entry.topic_id, entry.queue}] = {entry.cursor, entry.counts ? entry.counts->also_offered : INT64_MAX};
   for (const auto& [key, cursor] : cursors_[shard]) {
     const bool skip_undone = asked_.contains(std::get<0>(key)) && now[key].offered_again > cursor.offered_again;

@@ -51,22 +51,20 @@ enum class Fault {
   kNoWaitForNames,
   kEndlessWait,    // A restored shard never hears all names, however often it asks.
   kNoNewHistory,   // A restored log keeps the history of its backup.
-  kNoSightings,    // The logs have a format that does not store them.
+  kNoSightings,    // Calls do not show them.
   kNamelessCalls,  // The service judges a shard only by its claims.
 };
 
 class LossesRun {
  public:
   LossesRun(uint64_t seed, Fault fault)
-      : fault_(fault),
-        has_channels_(seed % 2 == 0),
-        loses_watches_(seed % 3 == 0),
-        cluster_(seed, Options(), fault == Fault::kNoSightings ? kFormatWithLastingFilters : kNewestFormatVersion) {
+      : fault_(fault), has_channels_(seed % 2 == 0), loses_watches_(seed % 3 == 0), cluster_(seed, Options()) {
     timers_ = std::make_unique<sim::SimExecutor>(cluster_.service().scheduler(), "links");
     for (size_t shard = 0; shard < kShards; ++shard) {
       links_[shard] = std::make_unique<SwitchedLink>(*timers_, GrowingCluster::NameOf(shard));
       links_[shard]->Connect(&cluster_.offsets());
       if (fault == Fault::kNamelessCalls) links_[shard]->IgnoreIntroductions();
+      if (fault == Fault::kNoSightings) links_[shard]->HideSightings();
       cluster_.AddShard(links_[shard].get(), links_[shard].get());
     }
     Settle();
@@ -767,7 +765,7 @@ TEST(LossesModelTest, AReturnIsFoundIfARestoreBeginsNoHistory) {
   EXPECT_TRUE(IsFound("goes back", Fault::kNoNewHistory));
 }
 
-TEST(LossesModelTest, AnUnnoticedLossIsFoundIfNoSightingIsStored) {
+TEST(LossesModelTest, AnUnnoticedLossIsFoundIfNoSightingIsShown) {
   EXPECT_TRUE(IsFound("unnoticed", Fault::kNoSightings));
 }
 

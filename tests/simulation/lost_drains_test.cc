@@ -25,11 +25,11 @@ namespace fulmar::simulation {
 namespace {
 
 class LostDrainsTest : public ::testing::TestWithParam<uint32_t> {};
-INSTANTIATE_TEST_SUITE_P(Formats, LostDrainsTest, ::testing::Values(kFormatWithDrains - 1, kFormatWithDrains));
+INSTANTIATE_TEST_SUITE_P(Formats, LostDrainsTest, ::testing::Values(kOldestRunningFormat, kNewestFormatVersion));
 
 class DrainsRun {
  public:
-  DrainsRun(uint64_t seed, uint32_t format_version) : format_version_(format_version), cluster_(seed, Options()) {
+  DrainsRun(uint64_t seed, uint32_t format_version) : cluster_(seed, Options()) {
     cluster_.service().options().first_format_version = format_version;
     RestartService();
     for (size_t shard = 0; shard < links_.size(); ++shard) {
@@ -153,23 +153,21 @@ class DrainsRun {
     RestartService(backup == backups_.size() ? &empty : &backups_[backup]);
   }
 
-  // From format version 4 on, drained shards may be gone, and no cancellation is undone.
+  // Drained shards may be gone, and no cancellation is undone.
   void Settle() {
-    const bool has_record = format_version_ >= kFormatWithDrains;
     std::vector<std::string> in_use;
     for (size_t shard = 0; shard < links_.size(); ++shard) {
       const bool is_drained = drained_.contains(GrowingCluster::NameOf(shard));
       if (!is_drained) in_use.push_back(GrowingCluster::NameOf(shard));
-      if (!cluster_.runs(shard) && !(is_drained && has_record)) StopOrStart(shard);
+      if (!cluster_.runs(shard) && !is_drained) StopOrStart(shard);
     }
     Tell("settle");
     cluster_.Pass(absl::Seconds(40));
     const absl::StatusOr<index::TopicDefinition> topic = CreateTopic();
     ASSERT_TRUE(topic.ok()) << topic.status() << story_;
-    ASSERT_TRUE(!has_record || topic->shards == in_use) << absl::StrJoin(topic->shards, ", ") << story_;
+    ASSERT_TRUE(topic->shards == in_use) << absl::StrJoin(topic->shards, ", ") << story_;
   }
 
-  const uint32_t format_version_;
   common::LogCapture log_;
   GrowingCluster cluster_;
   sim::SimExecutor timers_{cluster_.service().scheduler(), "links"};

@@ -151,6 +151,7 @@ OffsetMachine::OffsetMachine(World& world, uint64_t id, std::vector<uint64_t> vo
 }
 
 absl::Status OffsetMachine::Open() {
+  options_.log.may_migrate = world_.may_migrate;
   FULMAR_ASSIGN_OR_RETURN(core_, offset::OffsetCore::Open(options_, {{.files = files,
                                                                      .clock = clock,
                                                                      .random = random_,
@@ -267,6 +268,7 @@ void BrokerMachine::OnUnexplained(std::string_view topic, std::string_view group
 }
 
 absl::Status BrokerMachine::Open() {
+  options.log.may_migrate = world_.may_migrate;
   offsets_ = std::make_unique<OffsetLink>(world_, id, threads_->link, [this] { return finder() == nullptr ? others_.offsets : finder()->Offsets(); });
   FULMAR_ASSIGN_OR_RETURN(shard_, broker::Shard::Open(options, {{.files = files,
                                                                 .clock = clock,

@@ -58,6 +58,7 @@ struct World {
   uint32_t flipped_per_mille = 0;  // of the payloads between replicas: one bit of them
   uint32_t first_format_version = kNewestFormatVersion;
   bool may_go_back = false;  // to the older program, so nothing may be written that it cannot read
+  bool may_migrate = false;  // for processes that start from now on
   Mistakes mistakes;
 
   // The latest time that any machine's clock has shown: a timer may be due by a clock that was set right since.
@@ -156,7 +157,7 @@ class Machine {
   MachineClock clock;
   log::WriteTime write_time;
   bool loses_large_messages = false;  // of those that it sends to other replicas
-  // Its program knows only the first format version. It is today's code, whose calls OffsetLink makes and answers as that program did.
+  // Its program knows only kOldestRunningFormat. It is today's code, and OffsetLink says that in its calls.
   bool is_older = false;
 
  protected:

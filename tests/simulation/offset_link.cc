@@ -66,21 +66,9 @@ uint64_t OffsetLink::Target() const {
   return replicas[target_ % replicas.size()];
 }
 
-bool OffsetLink::IsOlder(uint64_t machine) const { return world_.Find(machine) != nullptr && world_.Find(machine)->is_older; }
-
-template <class T>
-void OffsetLink::AskNewer(std::function<void(offset::OffsetCore&, index::Done<T>)> run, index::Done<T> done) {
-  if (!IsOlder(self_) && !IsOlder(Target())) return Ask<T>(std::move(run), std::move(done));
-  executor_.Post([alive = std::weak_ptr(alive_), done = std::move(done)]() mutable {
-    if (!alive.expired()) std::move(done)(absl::UnimplementedError("an older program does not know this call"));
-  });
-}
-
 void OffsetLink::Complete(index::ShardLog& shard) const {
   shard.address = address_;
-  if (!IsOlder(self_) && !IsOlder(Target())) return;
-  shard.format_version = shard.newest_format_version = kFirstFormatVersion;
-  shard.is_empty = false;
+  if (const Machine* const self = world_.Find(self_); self != nullptr && self->is_older) shard.newest_format_version = kOldestRunningFormat;
 }
 
 void OffsetLink::Claim(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) {
@@ -107,20 +95,17 @@ void OffsetLink::Claim(index::ShardLog shard, Term term, index::Done<std::vector
 }
 
 void OffsetLink::ReadAll(index::ShardLog shard, Term term, index::Done<std::vector<index::QueueProgress>> done) {
-  if (IsOlder(self_) || IsOlder(Target())) return Claim(std::move(shard), term, std::move(done));
   Complete(shard);
   Ask<std::vector<index::QueueProgress>>([shard, term](offset::OffsetCore& core, auto answer) { core.ReadAll(shard, term, std::move(answer)); }, std::move(done));
 }
 
 void OffsetLink::ReadGroup(index::ShardLog shard, Term term, std::string group, index::Done<std::vector<index::QueueProgress>> done) {
   Complete(shard);
-  AskNewer<std::vector<index::QueueProgress>>([=](offset::OffsetCore& core, auto answer) { core.ReadGroup(shard, term, group, std::move(answer)); }, std::move(done));
+  Ask<std::vector<index::QueueProgress>>([=](offset::OffsetCore& core, auto answer) { core.ReadGroup(shard, term, group, std::move(answer)); }, std::move(done));
 }
 
 void OffsetLink::Write(index::ShardLog shard, Term term, std::vector<index::QueueProgress> entries, index::DoneStatus done) {
   Complete(shard);
-  if (world_.may_go_back && std::ranges::any_of(entries, [](const index::QueueProgress& entry) { return entry.counts.has_value(); }))
-    world_.history.Problem("progress is written in a version that the older program cannot read");
   if (world_.mistakes.progress_is_dropped) entries.clear();
   Ask<bool>(
       [&history = world_.history, shard, term, entries](offset::OffsetCore& core, index::Done<bool> answer) {
@@ -180,20 +165,20 @@ void OffsetLink::ListGroups(index::Done<std::vector<index::GroupDefinition>> don
   Ask<std::vector<index::GroupDefinition>>([](offset::OffsetCore& core, auto answer) { core.ListGroups(std::move(answer)); }, std::move(done));
 }
 
-void OffsetLink::Remind(index::Definitions known, index::Done<std::vector<index::Conflict>> done) {
-  Ask<std::vector<index::Conflict>>([known](offset::OffsetCore& core, auto answer) { core.Remind(known, std::move(answer)); }, std::move(done));
+void OffsetLink::Remind(index::Definitions known, index::DoneStatus done) {
+  Ask<bool>([known](offset::OffsetCore& core, auto answer) { core.Remind(known, FromStatus(std::move(answer))); }, ToStatus(std::move(done)));
 }
 
 void OffsetLink::PutSubscription(index::SubscriptionDefinition wanted, index::Done<index::SubscriptionDefinition> done) {
-  AskNewer<index::SubscriptionDefinition>([wanted](offset::OffsetCore& core, auto answer) { core.PutSubscription(wanted, std::move(answer)); }, std::move(done));
+  Ask<index::SubscriptionDefinition>([wanted](offset::OffsetCore& core, auto answer) { core.PutSubscription(wanted, std::move(answer)); }, std::move(done));
 }
 
 void OffsetLink::ListSubscriptions(index::SubscriptionPage page, index::Done<std::vector<index::SubscriptionDefinition>> done) {
-  AskNewer<std::vector<index::SubscriptionDefinition>>([page](offset::OffsetCore& core, auto answer) { core.ListSubscriptions(page, std::move(answer)); }, std::move(done));
+  Ask<std::vector<index::SubscriptionDefinition>>([page](offset::OffsetCore& core, auto answer) { core.ListSubscriptions(page, std::move(answer)); }, std::move(done));
 }
 
 void OffsetLink::RaiseFormat(uint32_t version, index::DoneStatus done) {
-  AskNewer<bool>([version](offset::OffsetCore& core, auto answer) { core.RaiseFormat(version, FromStatus(std::move(answer))); }, ToStatus(std::move(done)));
+  Ask<bool>([version](offset::OffsetCore& core, auto answer) { core.RaiseFormat(version, FromStatus(std::move(answer))); }, ToStatus(std::move(done)));
 }
 
 std::unique_ptr<index::DefinitionStore::Watch> OffsetLink::WatchDefinitions(uint64_t since_version,
@@ -215,14 +200,14 @@ void OffsetLink::PollSubscriptions(const std::weak_ptr<Poll>& poll) {
   const auto read = [](offset::OffsetCore& core, index::Done<Stored> answer) {
     core.ListSubscriptions({}, [&core, answer = std::move(answer)](const absl::StatusOr<std::vector<index::SubscriptionDefinition>>& page) mutable {
       if (!page.ok()) return std::move(answer)(page.status());
-      std::move(answer)(Stored{core.format_version(), *page});
+      std::move(answer)(Stored{std::max(core.format_version(), kOldestRunningFormat), *page});
     });
   };
-  AskNewer<Stored>(read, [poll](const absl::StatusOr<Stored>& stored) {
+  Ask<Stored>(read, [poll](const absl::StatusOr<Stored>& stored) {
     const std::shared_ptr<Poll> still = poll.lock();
     if (still == nullptr || !stored.ok()) return;
     still->on_event({.kind = index::DefinitionEvent::kFormat, .format_version = stored->format_version});
-    if (stored->format_version >= kFormatWithUndelete) still->on_event({.kind = index::DefinitionEvent::kAllNamed});
+    still->on_event({.kind = index::DefinitionEvent::kAllNamed});
     for (const index::SubscriptionDefinition& one : stored->subscriptions) still->on_event({.kind = index::DefinitionEvent::kSubscription, .subscription = one});
   });
 }

@@ -39,7 +39,7 @@ class OffsetLink final : public index::ProgressStore, public index::DefinitionSt
   void GetGroup(std::string name, index::Done<index::GroupDefinition> done) override;
   void ListGroups(index::Done<std::vector<index::GroupDefinition>> done) override;
   // Asks for all definitions now and then; nothing is deleted here.
-  void Remind(index::Definitions known, index::Done<std::vector<index::Conflict>> done) override;
+  void Remind(index::Definitions known, index::DoneStatus done) override;
   void PutSubscription(index::SubscriptionDefinition wanted, index::Done<index::SubscriptionDefinition> done) override;
   void ListSubscriptions(index::SubscriptionPage page, index::Done<std::vector<index::SubscriptionDefinition>> done) override;
   void RaiseFormat(uint32_t version, index::DoneStatus done) override;
@@ -49,11 +49,7 @@ class OffsetLink final : public index::ProgressStore, public index::DefinitionSt
   struct Poll;
   template <class T>
   void Ask(std::function<void(offset::OffsetCore&, index::Done<T>)> run, index::Done<T> done);
-  // Fails if this process or the replica that it reaches is an older program.
-  template <class T>
-  void AskNewer(std::function<void(offset::OffsetCore&, index::Done<T>)> run, index::Done<T> done);
   uint64_t Target() const;
-  bool IsOlder(uint64_t machine) const;
   // As the offset service gets it.
   void Complete(index::ShardLog& shard) const;
   void PollSubscriptions(const std::weak_ptr<Poll>& poll);

@@ -24,8 +24,7 @@ class RestoredServiceTest : public testing::Test {
   RestoredServiceTest& operator=(const RestoredServiceTest&) = delete;
 
  protected:
-  explicit RestoredServiceTest(uint32_t format_version = kNewestFormatVersion)
-      : cluster_(sim::TestSeed(), {}, format_version) {
+  RestoredServiceTest() : cluster_(sim::TestSeed(), {}) {
     link_.Connect(&cluster_.offsets());
     cluster_.AddShard(&link_, &link_);
     FULMAR_CHECK(cluster_.service().Ensure({.name = "t", .queues = 1}).ok());
@@ -137,14 +136,9 @@ TEST_F(RestoredServiceTest, WhatWasAcknowledgedJustBeforeAStopAndADeletionDoesNo
   EXPECT_EQ(Consume(), 1U);
 }
 
-// Until the upgrade is final, logs store no history, and nothing refuses the folder that a restore has replaced.
-class UnfinalisedServiceTest : public RestoredServiceTest {
- protected:
-  UnfinalisedServiceTest() : RestoredServiceTest(kFormatWithUndelete) {}
-};
-
-// That folder knows the shard's term and has the longer log, so only its terms say that it is another one.
-TEST_F(UnfinalisedServiceTest, AShardClaimsAgainWhenTheServiceReturnsToItsOwnFolder) {
+// The operator gives up what the restored service has stored. The old folder knows the shard's term and has the longer
+// log, so only its history says that it is another one.
+TEST_F(RestoredServiceTest, AShardClaimsAgainWhenTheServiceReturnsToItsOwnFolder) {
   const Volume backup = BackUp();
   for (int i = 0; i < 50; ++i) {
     Send();
@@ -158,6 +152,8 @@ TEST_F(UnfinalisedServiceTest, AShardClaimsAgainWhenTheServiceReturnsToItsOwnFol
 
   StartOn(own, /*begins_history=*/false);
   link_.Connect(&cluster_.offsets());
+  Pass();
+  ASSERT_TRUE(cluster_.service().AcceptLoss("offset").ok());
   Pass();
 
   EXPECT_THAT(log_.Text().substr(logged), testing::HasSubstr("the shard claims again"));

@@ -33,8 +33,7 @@ class ShortenedLogs {
         executor_(world_.scheduler, "operator"),
         link_(world_, 9999, executor_, [this] { return offsets_; }) {
     world_.mistakes = mistakes;
-    if (seed % 2 == 0 || mistakes.progress_is_cut_only_in_memory)
-      world_.first_format_version = kFormatWithSubscriptions;
+    if (seed % 2 == 0) world_.first_format_version = kOldestRunningFormat;
     for (const uint64_t id : offsets_) world_.machines[id] = std::make_unique<OffsetMachine>(world_, id, offsets_);
     for (const uint64_t id : brokers_) AddBroker(id, brokers_);
     Start(offsets_);
@@ -174,7 +173,7 @@ class ShortenedLogs {
   void GoOnAmidCrashes(Way way) {
     if (Below(2) == 0) Crash(offsets_);
     // A shard that knows that it went back takes no send before it has heard what became of its names.
-    if (way != Way::kSnapshot && world_.first_format_version >= kFormatWithUndelete) Start(offsets_);
+    if (way != Way::kSnapshot) Start(offsets_);
     Start(brokers_);
     for (const char* const topic : {"plain", "ordered"}) {
       PerhapsRestartBrokers();

@@ -77,6 +77,22 @@ TEST(SimulationTest, AnOffsetServiceWithOlderDataBreaksNoPromise) {
   });
 }
 
+// Goal: old logs wait for the operator's consent, and their migration loses nothing, wherever it is interrupted.
+TEST(SimulationTest, AMigrationAmidFaultsBreaksNoPromise) {
+  common::SetLogLevel(common::LogLevel::kError);
+  const uint64_t first = sim::TestSeed();
+  for (uint64_t seed = first; seed < first + static_cast<uint64_t>(FromEnvironment("FULMAR_STORMS", 4)); ++seed) {
+    Cluster cluster(seed, /*pace=*/1, kOldestRunningFormat);
+    cluster.BeginWithOldData(seed % 2 == 0 ? 2 : 3);
+
+    cluster.StartWithoutConsent();
+    cluster.MigrateAmidFaults();
+    cluster.Storm(absl::Seconds(10));
+
+    EXPECT_TRUE(cluster.CalmDown()) << "FULMAR_SEED=" << seed << " FULMAR_STORMS=1\n" << absl::StrJoin(cluster.problems(), "\n");
+  }
+}
+
 // Goal: nobody has to make space before messages are delivered.
 TEST(SimulationTest, AClusterServesAfterARestartOnFullDisks) {
   ExpectToSurvive([](Cluster& cluster, uint64_t) { cluster.RestartOnFullDisks(); });

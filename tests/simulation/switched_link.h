@@ -41,6 +41,9 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
   // A planted fault: only the calls about progress name their shard.
   void IgnoreIntroductions() { ignores_introductions_ = true; }
 
+  // A planted fault: calls say neither how long the shard's log is, nor what it has seen of the service.
+  void HideSightings() { hides_sightings_ = true; }
+
   void Introduce(index::ShardLog shard, Term term) override {
     if (!ignores_introductions_) caller_ = {std::move(shard), term};
   }
@@ -81,7 +84,7 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
   }
   void GetGroup(std::string name, index::Done<Group> done) override { Pass(&Core::GetGroup, std::move(done), name); }
   void ListGroups(index::Done<std::vector<Group>> done) override { Pass(&Core::ListGroups, std::move(done)); }
-  void Remind(index::Definitions known, index::Done<std::vector<index::Conflict>> done) override {
+  void Remind(index::Definitions known, index::DoneStatus done) override {
     Pass(&Core::Remind, std::move(done), known);
   }
   void PutSubscription(Subscription wanted, index::Done<Subscription> done) override {
@@ -138,6 +141,10 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
 
   index::ShardLog FromHere(index::ShardLog shard) const {
     shard.address = address_;
+    if (hides_sightings_) {
+      shard.position = {};
+      shard.of_store = {};
+    }
     return shard;
   }
 
@@ -164,7 +171,7 @@ class SwitchedLink final : public index::ProgressStore, public index::Definition
   std::string address_;
   Core* core_ = nullptr;
   std::pair<index::ShardLog, Term> caller_{"", Term()};
-  bool ignores_introductions_ = false;
+  bool ignores_introductions_ = false, hides_sightings_ = false;
   int watches_to_ignore_ = 0;
   std::vector<LinkWatch*> watches_;
 };
