@@ -47,11 +47,12 @@ class OffsetParts;
 //          not block. Long lists, large claims and the first events of a watch come on a reader thread instead. Watches
 //          end from any thread.
 // Answers: a change is answered when it is durable and committed, in the order of arrival per object. Requests that
-// come before
-//          this replica knows who leads wait for it up to start_grace; then, and on a follower: Unavailable.
-// Fencing: a claim with a term below the newest one, and a write with another term than the claimed one:
-// FailedPrecondition. Crash:   what was answered is there. The index may be deleted: the log fills it again, with the
-// same bytes. Stop:    destroy only after Stop()'s callback ran, or after the executors are dead.
+//          come before this replica knows who leads wait for it up to start_grace. Then they get Unavailable, as they
+//          do on a follower.
+// Fencing: a claim with a term below the newest one, and a write with another term than the claimed one, get
+//          FailedPrecondition.
+// Crash:   what was answered is there. The index may be deleted: the log fills it again, with the same bytes.
+// Stop:    destroy only after Stop()'s callback ran, or after the executors are dead.
 class OffsetCore final : public index::ProgressStore,
                          public index::DefinitionStore,
                          public LedgerStore,

@@ -83,8 +83,8 @@ class Adoption {
   uint64_t next_reader_ = 0;                  // the waiting calls with lower ids need all progress
   absl::btree_set<std::string> groups_read_;  // by themselves, during this claim
   bool reads_group_ = false;                  // no further one is read meanwhile
-  absl::btree_map<std::string, bool>
-      is_current_;                    // of groups, during this claim: whether the shard has their newest definition
+  // Whether the shard has the newest definition of each group that it has compared during this claim.
+  absl::btree_map<std::string, bool> is_current_;
   bool compares_definition_ = false;  // no further one is compared meanwhile
   ProgressFlusher::Copies own_progress_;
 };

@@ -60,8 +60,8 @@ class IndexUpkeep {
   bool removes_rows_ = false;  // of deleted topics
   bool forgetting_ = false;    // the index is being emptied
   int64_t applied_ms_ = 0;     // the leader's wall clock in the newest entry that this process applied
-  std::shared_ptr<std::optional<ShardState>>
-      loaded_copy_;  // of the leader's index: the thread that writes it loads it, too
+  // The thread that writes a copy of the leader's index also loads it into this state.
+  std::shared_ptr<std::optional<ShardState>> loaded_copy_;
   uint64_t unflushed_bytes_ = 0;
   bool flush_armed_ = false;
 };
