@@ -60,6 +60,9 @@ struct Flight {
   int64_t since_ms = 0;    // of this delivery
   uint64_t group = 0;      // ordered groups: the line of its message group; 0: it stands in none
   uint64_t batch = 0;      // the receive that got it (delivered_batches.h)
+
+  // A message also has a flight while it is read for its first delivery.
+  bool was_delivered() const { return attempt > 0 || serial != 0 || state == State::kOut; }
 };
 
 class ChannelQueue;

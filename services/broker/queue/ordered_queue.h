@@ -97,10 +97,9 @@ class OrderedQueue : public GroupQueue {
   // NoteSettledAtLastLeader() has not been called for it or for a later one of its message group.
   bool MayBeOutAtLastLeader(int64_t offset) const;
   void NoteSettledAtLastLeader(int64_t offset);
-  // A flight alone does not say so, because a message has one while it is read for its first delivery.
   bool KnowsDeliveryOf(int64_t offset) const {
     const Flight* const flight = Find(offset);
-    return flight != nullptr && (flight->attempt > 0 || flight->serial != 0 || flight->state == Flight::State::kOut);
+    return flight != nullptr && flight->was_delivered();
   }
 
   // Ends the messages of the range, except those that follow an open one of their message group. Each costs a look-up in the index, and so does each

@@ -684,13 +684,8 @@ Topic* ShardState::FindTopic(uint32_t topic_id) {
   return topic == nullptr || topic->definition.deleted ? nullptr : topic;
 }
 
-Topic* ShardState::FindStoredTopic(uint32_t topic_id) {
+Topic* ShardState::FindStoredTopic(uint32_t topic_id) const {
   auto it = topics_by_id_.find(topic_id);
-  return it == topics_by_id_.end() ? nullptr : it->second;
-}
-
-const Topic* ShardState::FindStoredTopic(uint32_t topic_id) const {
-  const auto it = topics_by_id_.find(topic_id);
   return it == topics_by_id_.end() ? nullptr : it->second;
 }
 

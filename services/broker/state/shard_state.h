@@ -215,8 +215,7 @@ class ShardState {
   Topic* FindTopic(std::string_view name);
   Topic* FindTopic(uint32_t topic_id);
   // Only these, FindQueue() and topics() also know the deleted ones that can still come back (index/deleted.h).
-  Topic* FindStoredTopic(uint32_t topic_id);
-  const Topic* FindStoredTopic(uint32_t topic_id) const;
+  Topic* FindStoredTopic(uint32_t topic_id) const;
   Group* FindStoredGroup(uint64_t id);
   Group* FindStoredGroup(std::string_view name);
   const absl::btree_map<uint32_t, Topic*>& deleted_topics() const { return deleted_topics_; }

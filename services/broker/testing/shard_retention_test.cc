@@ -317,6 +317,22 @@ TEST_F(DamagedIndexTest, AnEntryThatCannotBeReadStopsTheShardWhenRetentionMeetsI
   ExpectRebuilt(96);
 }
 
+TEST_F(DamagedIndexTest, EntriesThatAScanPassesOverStopTheShardAndNoGroupSkipsThem) {
+  world.definitions.topics["t"] = {.name = "t", .topic_id = 7, .version = 1, .queues = 1};
+  world.Start();
+  for (const char* const body : {"a", "b", "c"}) ASSERT_TRUE(world.Send("t", {body}).ok());
+  world.Stop();
+  index::KvBatch batch;
+  batch.Delete(index::QueueEntryKey({7, 0}, 1));
+  world.kv->Write(batch);
+  world.Start();
+
+  EXPECT_THAT(world.Drain("t", "after"), testing::IsEmpty());
+
+  ExpectUnhealthy();
+  ExpectRebuilt(3);
+}
+
 class CountingTransport final : public log::LogTransport {
  public:
   void Send(log::ReplicaMessage message) override { chunks += message.store_chunk.copy != 0 ? 1 : 0; }
