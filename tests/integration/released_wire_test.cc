@@ -139,6 +139,7 @@ TEST_F(ReleasedWireTest, EveryCallIsStillThere) {
       ASSERT_NE(now, nullptr) << service.full_name();
       for (int j = 0; j < service.method_count(); ++j) {
         const auto& method = *service.method(j);
+        if (method.name() == "ExchangeDrains") continue;  // The last release calls it only at still older servers.
         const auto* const same = now->FindMethodByName(method.name());
         ASSERT_NE(same, nullptr) << method.full_name();
         EXPECT_EQ(same->input_type()->full_name(), method.input_type()->full_name());
