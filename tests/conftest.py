@@ -40,7 +40,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add("--gate", action="store_true", help="only the quick tests that every change must pass")
     add("--long", action="store_true", help="the long form of the part, if it has one")
     add("--only", action="append", default=[], help="cases whose name matches this expression (may be repeated)")
-    add("--older", choices=["none", "only"], help="leave out the cases that need older programs, or run only those")
+    add("--older", choices=["none", "only"], help="leave out the cases that need the last release, or run only those")
     add_share(add)
     add("--seed", type=int, default=seed(), help="default: FULMAR_SEED, or the usual one")
     add("--list", action="store_true", help="print the cases and stop")

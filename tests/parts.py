@@ -34,8 +34,8 @@ FOR_INTEROP = [*SERVER, "client_agent", "client_hello_tls", "fulmar_failing_sync
 FOR_TORTURE = [*FOR_INTEROP, "fulmar-torture", "fulmar_powerloss"]
 LANGUAGES = ["java", "go", "node", "python", "faults"]
 INSTALL_CLIENTS = ["tests/interop/run", "--install-only"]
-BUILD_OLDER = [["tools/build-released", commit] for commit in promises.OLDER[1:]]
-UPGRADE_FROM = ["--previous-commit", promises.OLDER[-1]]
+BUILD_LAST_RELEASE = ["tools/build-released", promises.LAST_RELEASE]
+UPGRADE_FROM = ["--previous-commit", promises.LAST_RELEASE]
 
 CHECKS = Part("checks", "layers, protocol tables, new files", 3600, {"dev": ["fulmar_generated"]}, ["lint", "node"])
 UNIT = Part("unit", "tests beside the code, ASan + UBSan", 4800, {"dev": ["fulmar_unit_tests"]}, ["fuzz"])
@@ -101,11 +101,11 @@ SANITIZERS = Part(
 WHOLE = [
     CHECKS,
     UNIT,
-    INTEGRATION.but(prepares=BUILD_OLDER),
-    PREVIOUS.but(prepares=BUILD_OLDER),
+    INTEGRATION.but(prepares=[BUILD_LAST_RELEASE]),
+    PREVIOUS,
     CONSOLE,
     DEPLOY,
-    INTEROP.but(*UPGRADE_FROM, prepares=[INSTALL_CLIENTS, BUILD_OLDER[-1]]),
+    INTEROP.but(*UPGRADE_FROM, prepares=[INSTALL_CLIENTS, BUILD_LAST_RELEASE]),
     TORTURE,
     EXPLORE,
     FUZZ,

@@ -8,9 +8,8 @@ OFFICIAL = ["java", "go", "node", "python"]
 CLASSIC = ["java-classic", "java-classic-4", "go-classic"]
 LAST_RELEASE = tomllib.loads((pathlib.Path(__file__).parent / "previous/release.toml").read_text())["commit"]
 # The format version of each release, in the order of their coming.
-RELEASED = {"9e0ce7a": 1, "f34cc78": 1, "af129d0": 1, "3762089": 2, "b80f9d7": 3, "2365252": 4}
-NEWEST_FORMAT = 5
-OLDER = [commit for commit, version in RELEASED.items() if version < NEWEST_FORMAT]  # which upgrades begin with
+RELEASED = {"9e0ce7a": 1, "f34cc78": 1, "af129d0": 1, "3762089": 2, "b80f9d7": 3, "98815aa": 4}
+OLDEST_RUNNING_FORMAT, NEWEST_FORMAT = 4, 5
 
 # For each part: a promise, and how the name of a test begins that guards it (a regular expression).
 PROMISES = {
@@ -22,7 +21,13 @@ PROMISES = {
     },
     "integration": {
         **{f"the data of {commit}": f"the data of {commit}" for commit in RELEASED},
-        **{f"the keys and flags of {commit}": f"every key, command and flag of {commit}" for commit in RELEASED},
+        "the keys and flags of the last release": "every key, command and flag of the last release",
+        "a cluster refuses old data unharmed": "migration: .* refuse old data",
+        "a migration survives a crash": "migration: .* survives kill -9",
+        "a migration survives a full disk": "migration: .* survives a full disk",
+        "old buckets and backups": "old buckets:",
+        "old drains and deletions": "old shards:",
+        "a topic with two ids": "two ids:",
         "the promises to every kind of consumer": "promises: every cell",
         "the stream API": "streams: what was answered survives a kill",
         "finalising an upgrade": "finalize:",

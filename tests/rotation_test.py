@@ -351,13 +351,13 @@ class TableTest(unittest.TestCase):
     def test_every_mode_group_and_sanitizer_is_in_a_slice(self):
         for folder, option in (("interop", "--mode"), ("deploy", "--group"), ("sanitizers", "--only")):
             self.assertEqual(self.arguments(folder, option), self.choices(folder, option))
-        for folder in ("integration", "interop", "previous"):
+        for folder in ("integration", "interop"):
             self.assertEqual(self.arguments(folder, "--older"), {"none", "only"})
 
     def test_no_slice_compiles_the_server_in_two_further_ways(self):
         for one in slices.SLICES:
             kinds = {kind for part in one.parts for kind in (*part.builds, part.programs)} - {"release"}
-            kinds |= {"older" for part in one.parts for command in part.prepares if command in parts.BUILD_OLDER}
+            kinds |= {"older" for part in one.parts if parts.BUILD_LAST_RELEASE in part.prepares}
             self.assertLessEqual(len(kinds), 1, one.name)
 
     def test_the_parts_of_a_slice_have_their_own_logs(self):

@@ -152,9 +152,9 @@ class RunnerTest(unittest.TestCase):
 
 
 class PreviousReleaseTest(unittest.TestCase):
-    def release(self, text):
+    def release(self, text, cases='case = "a"'):
         path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "release.toml")
-        path.write_text(f'commit = "abc"\n[[accepted]]\ncase = "a"\n{text}')
+        path.write_text(f'commit = "abc"\n[[accepted]]\n{cases}\n{text}')
         return accepted.read(path)
 
     def test_only_the_listed_failure_of_a_listed_case_is_accepted(self):
@@ -173,6 +173,11 @@ class PreviousReleaseTest(unittest.TestCase):
         release = self.release('failure = "got 2"\ncorrected = "it wanted 1"\nsometimes = true')
         said = (("PASS", "a"), ("FAIL", "a", "got 2"), ("FAIL", "a", "got 3"))
         self.assertEqual([release.judge(report.Record(*one)).word for one in said], ["PASS", "PASS", "FAIL"])
+
+    def test_retired_cases_may_skip_themselves_only_for_the_listed_reason(self):
+        release = self.release('failure = "not built"\nretired = "older programs"', cases='cases = ["a", "b"]')
+        said = (("SKIP", "a", "not built"), ("FAIL", "b", "not built"), ("SKIP", "b", "no mount"), ("PASS", "a"))
+        self.assertEqual([release.judge(report.Record(*one)).word for one in said], ["PASS", "PASS", "SKIP", "FAIL"])
 
     def test_nothing_is_accepted_for_another_reason(self):
         for text in (

@@ -7,8 +7,7 @@ import dataclasses
 import json
 
 import parts
-import promises
-from parts import BUILD_OLDER, CHECKS, CONSOLE, DEPLOY, INSTALL_CLIENTS, INTEGRATION, INTEROP, PREVIOUS, Part
+from parts import BUILD_LAST_RELEASE, CHECKS, CONSOLE, DEPLOY, INSTALL_CLIENTS, INTEGRATION, INTEROP, PREVIOUS, Part
 
 LIMIT_SECONDS = 40 * 60
 
@@ -33,7 +32,7 @@ def clients(*arguments: str, **changes: object) -> Part:
 
 
 def upgrades(*arguments: str) -> Part:
-    return INTEROP.but("--older=only", *parts.UPGRADE_FROM, *arguments, prepares=[INSTALL_CLIENTS, BUILD_OLDER[-1]])
+    return INTEROP.but("--older=only", *parts.UPGRADE_FROM, *arguments, prepares=[INSTALL_CLIENTS, BUILD_LAST_RELEASE])
 
 
 def profiled(part: Part) -> Part:
@@ -78,7 +77,7 @@ BUILD_PACKAGES = [["tools/package"], ["env", "FULMAR_CROSS=arm64", "tools/packag
 # Slices that have never run come due in this order.
 SLICES = [
     Slice("integration", "every integration case", [TODAY]),
-    Slice("previous", "the integration tests of the last release, unchanged", [PREVIOUS.but("--older=none")]),
+    Slice("previous", "the integration tests of the last release, unchanged", [PREVIOUS]),
     Slice("clients", "every client on one server", [clients(*ONE_SERVER)]),
     Slice("clients-split", "every client on separate services, and a year", [clients(*SEPARATE)]),
     Slice("clients-replicas", "every client while replicas fail", [clients(*REPLICAS)]),
@@ -88,14 +87,13 @@ SLICES = [
     Slice(
         "chart",
         "chart, alerts, dashboards and the C++ client's package",
-        [deploy("chart", "issuers", prepares=[["tools/build-released", promises.LAST_RELEASE]])],
+        [deploy("chart", "issuers", prepares=[BUILD_LAST_RELEASE])],
     ),
     Slice(
         "older",
-        "clusters and data that older programs share with today's",
+        "clusters and data that the last release shares with today's programs",
         [
-            INTEGRATION.but("--older=only", prepares=BUILD_OLDER),
-            PREVIOUS.but("--older=only", prepares=BUILD_OLDER),
+            INTEGRATION.but("--older=only", prepares=[BUILD_LAST_RELEASE]),
             upgrades("--mode=replicas"),
         ],
     ),
@@ -120,7 +118,7 @@ SLICES = [
     Slice(
         "service",
         "the package is upgraded and restored under systemd",
-        [deploy("service", "containers", prepares=[["tools/build-released", promises.LAST_RELEASE]])],
+        [deploy("service", "containers", prepares=[BUILD_LAST_RELEASE])],
     ),
     Slice(
         "image",
@@ -136,7 +134,7 @@ SLICES = [
     Slice(
         "kubernetes-upgrade",
         "a released chart is upgraded on a real kubelet",
-        [deploy("kubernetes-upgrade", "containers", prepares=[BUILD_OLDER[-1]])],
+        [deploy("kubernetes-upgrade", "containers", prepares=[BUILD_LAST_RELEASE])],
     ),
     Slice("arm64", "the stored formats on arm64", [deploy("arm64", "arm64", after_builds=[BUILD_ARM64])]),
     Slice(

@@ -10,6 +10,7 @@ import tempfile
 import threading
 import typing
 
+import promises
 from containers import ROOT, run
 
 CHART = ROOT / "helm" / "fulmar"
@@ -21,7 +22,6 @@ LASTING = {
     "Service": ("clusterIP", "selector"),
 }
 CLIENTS = {"namespaceSelector": {"matchLabels": {"clients": "yes"}}}
-RELEASED_VALUES = pathlib.Path(__file__).with_name("chart-0.1.0-values.yaml")
 RELEASED = pathlib.Path(__file__).with_name(
     "chart-0.1.0.json"
 )  # of the first version: {values file: {kind/name: lasting parts}}
@@ -161,12 +161,12 @@ def nothing_that_lasts_changes_since_the_first_version(_):
 
 
 @test
-def values_of_the_first_version_are_enough(_):
+def values_of_the_last_release_are_enough(_):
     """`helm upgrade --reuse-values` puts the defaults of the old chart in the place of values.yaml."""
     with tempfile.TemporaryDirectory() as folder:
         old = pathlib.Path(folder) / "fulmar"
         shutil.copytree(CHART, old)
-        shutil.copy(RELEASED_VALUES, old / "values.yaml")
+        (old / "values.yaml").write_text(run("git", "show", f"{promises.LAST_RELEASE}:helm/fulmar/values.yaml"))
         automatic = pathlib.Path(folder) / "automatic.yaml"  # Otherwise the old defaults are refused.
         automatic.write_text("tls: {enabled: auto, mode: auto, authority: auto}")
         for path in sorted((CHART / "ci").glob("*.yaml")):

@@ -1,4 +1,4 @@
-"""The last chart and programs with an older format are upgraded to today's, in the cluster of kubernetes.py."""
+"""The chart and the programs of the last release are upgraded to today's, in the cluster of kubernetes.py."""
 
 import pathlib
 import shutil
@@ -7,7 +7,7 @@ import kubernetes as cluster
 import promises
 from containers import ROOT, run, wait_until
 
-COMMIT = promises.OLDER[-1]
+COMMIT = promises.LAST_RELEASE
 TAG = "previous"
 WAIT = ["--wait", "--wait-for-jobs", "--timeout", f"{cluster.READY_SECONDS}s"]
 

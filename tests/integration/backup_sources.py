@@ -179,8 +179,6 @@ def _(context):
     drain(shards, "b")
     broker = shards.brokers["a"]
     context.fulmar("backup", "--data", broker.data, "--to", "backup")
-    context.fulmar("restore", "--from", broker.data, "--data", "of-snapshot")
-    check("b drained" in (context.dir / "of-snapshot/drained-shards").read_text(), "from a snapshot")
     shards.brokers["b"].stop()
 
     shards.offset.listen = shards.offset.endpoint

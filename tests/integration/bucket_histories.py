@@ -1,15 +1,12 @@
 """Copies, changed locations and missing objects: a bucket is restored whole or not at all, and no copy harms it."""
 
-import pathlib
 import shutil
 import signal
 
 from classic_client import Client
 from harness import case, check, same, until
-from released_programs import released_folder
 from replicas import Cluster, replicas
-from s3_access import mock
-from s3_servers import environment_for, storage
+from s3_servers import storage
 from tier import FLAGS, SECONDS, await_moved, await_uploaded, check_whole, fill, pieces, tiered
 
 SHORT_RETENTION = ["--broker.retention.bytes=2MiB", "--broker.retention.check_interval=100ms"]
@@ -140,72 +137,6 @@ def _(context):
         restore(context, objects, "s3://backups/live/shard-0", left.data.name, "--replica", place + 1)
 
         check_whole(left.start(), bodies)
-
-
-def signing_again(objects):
-    """For a mock in front of the storage, which refuses the signatures of commit f34cc78."""
-
-    def answer(request, body):
-        path, _, query = request.path.partition("?")
-        headers = {"range": request.headers["Range"]} if request.headers["Range"] else {}
-        return 206 if headers else 200, {}, objects.call(request.command, path, body, query, headers)
-
-    return answer
-
-
-@case(
-    "bucket: what commit f34cc78 has uploaded is read, continued and restored, and that version reads it again",
-    older=True,
-)
-def _(context):
-    folder = released_folder("f34cc78")
-    old, new = context.dir, context.bin
-    for name in ("fulmar", "fulmarctl"):  # without a variable of the harness that they do not know
-        script = f'#!/bin/sh\nunset FULMAR_SERVER_CLASSIC_LISTEN\nexec "{folder}/{name}" "$@"\n'
-        context.write_script(name, script)
-    with storage(context) as objects, mock(signing_again(objects)) as url:
-        direct, relayed = objects.environment, environment_for(url)
-        context.bin, objects.environment = old, relayed
-        server, bodies = filled(context, objects)
-        folder = folder_of(server)
-        context.fulmar("backup", "--data", server.data, "--to", "backup", environment=relayed)
-        server.stop()
-
-        context.bin, objects.environment, server.environment = new, direct, direct
-        for name, source in (("first", "s3://backups/live/shard-0"), ("second", "backup")):
-            restore(context, objects, source, name)
-            check_whole(context.server(data=context.dir / name, environment=direct), bodies)
-        bodies += fill(server.start(), 5)
-        await_uploaded(objects, bodies[-1])
-        same(folder_of(server), folder, "its folder")
-        context.fulmar("backup", "--data", server.data, "--to", "backup", environment=direct)
-        server.stop()
-
-        context.bin, objects.environment, server.environment = old, relayed, relayed
-        restore(context, objects, "s3://backups/live/shard-0", "third")
-        check_whole(server.start(), bodies)
-
-
-@case("bucket: the bucket and the backup of commit af129d0 are restored whole, before and after finalising", older=True)
-def _(context):
-    new, context.bin = context.bin, pathlib.Path(released_folder("af129d0"))
-    with storage(context) as objects:
-        server, bodies = filled(context, objects)
-        Client(server).consume("billing", "t", 100)
-        await_uploaded(objects, bytes([3, 0, 7]) + b"billing")  # its progress: services/index/FORMAT.md
-        context.fulmar("backup", "--data", server.data, "--to", "backup", environment=objects.environment)
-        server.stop()
-
-        context.bin = new
-        for name, source in (("first", "s3://backups/live/shard-0"), ("second", "backup")):
-            restore(context, objects, source, name)
-            restored = context.server(data=context.dir / name, environment=objects.environment)
-            check_whole(restored, bodies)
-            same(restored.json("group", "describe", "billing")["lag"], 20, f"the lag from {source}")
-            check(restored.json("cluster", "finalize")["raised"], "the restore has finalised it")
-            restored.stop()
-            check_whole(restored.start(), bodies)
-            same(restored.json("group", "describe", "billing")["lag"], 20, "the lag after finalising")
 
 
 @case("bucket: objects that vanish while their segments are on the disk are uploaded again")

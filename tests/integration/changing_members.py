@@ -216,7 +216,7 @@ def with_tls(context):
         "ec_paramgen_curve:P-256",
         "-nodes",
         "-days",
-        "2",
+        "30",
         "-subj",
         "/CN=fulmar",
     ]

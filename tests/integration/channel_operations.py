@@ -8,8 +8,9 @@ import tier
 from backups import restored
 from console_client import message
 from grpc_calls import call
-from harness import MERGING, case, check, same, until
+from harness import case, check, same, until
 from insight import ShardsWithConsole, consuming, standalone
+from released import KEEP, unpack
 from remedies import place_of
 from replicas import Cluster
 from s3_servers import storage
@@ -65,23 +66,21 @@ def offsets(server, *command):
 
 @case("channel operations: offsets count within each channel, unless the topic is older than that", gate=True)
 def _(context):
-    server = context.server("--offset.first_format_version=3")
-    server.ctl("topic", "create", "old", "--type=lite", "--queues=1")
-    server.ctl("cluster", "finalize")
+    server = context.server(*KEEP, data=unpack(context, "b80f9d7"))
     server.ctl("topic", "create", "new", "--type=lite", "--queues=1")
     server.ctl("group", "create", "everything", "--channels=all")
-    for topic in ("old", "new"):
+    for topic in ("t-lite", "new"):
         fill(server, {"a": 2}, topic)
         fill(server, {"b": 2}, topic)
     server.stop(signal.SIGKILL)
     server.start()
 
-    for topic, scope, wanted in (("old", "queue", [2, 3, 4]), ("new", "channel", [0, 1, 2])):
+    for topic, scope, wanted, count in (("t-lite", "queue", [8, 9, 10], 11), ("new", "channel", [0, 1, 2], 5)):
         same(server.json("topic", "describe", topic)["offsetsCountIn"], scope)
         same(server.json("send", topic, "third", "--channel=b")["offset"], wanted[2], topic)
         same(offsets(server, "receive", topic, "--group=g", "--channel=b", "--max=3", "--ack"), wanted, topic)
-        of_all = offsets(server, "receive", topic, "--group=everything", "--max=5", "--ack")
-        same(sorted(of_all), [0, 1, 2, 3, 4], topic)
+        of_all = offsets(server, "receive", topic, "--group=everything", f"--max={count}", "--ack")
+        same(sorted(of_all), list(range(count)), topic)
 
 
 @case("channel operations: every replica goes on counting a channel whose messages are gone")
@@ -183,20 +182,6 @@ def _(context):
     refused(server, "group create everything", "other settings", CONFLICT)
     same(take(server, "x", 1), ["x 0"])
     same(server.receive("t", "everything", 1)[0]["channel"], "x")
-
-
-@case("channel operations: lite topics and the setting of groups wait for the end of an upgrade", gate=True)
-def _(context):
-    server = context.server(MERGING)
-    server.ctl("group", "create", "g", "--channels=shared")
-    commands = ["topic create t --type lite", "group create h --channels all", "group update g --channels exclusive"]
-    for command in commands:
-        refused(server, command, "cluster finalize", CONFLICT)
-    server.ctl("cluster", "finalize")
-    for command in commands:
-        server.ctl(*command.split())
-    fill(server, {"a": 1})
-    same(take(server, "a", 1), ["a 0"])
 
 
 @case("channel operations: a group without channels is told so, all is well, and no metric names a channel")

@@ -5,8 +5,7 @@ import signal
 import subprocess
 
 from classic_producer import Producer
-from harness import MERGING, NOT_FINAL, SMALL_SEGMENTS, Server, case, check, free_address, same, until
-from index_formats import AnyVersion, older_program
+from harness import case, check, free_address, same, until
 from lost_drains import give_up, lose_offset_data
 from replicas import FILL_SECONDS, Cluster
 from shards import MOVE_SECONDS, Shards
@@ -77,113 +76,15 @@ def await_holders(shards, open_shards, closed_shards, topic="t"):
     until(holders, MOVE_SECONDS, f"{topic} is on {open_shards}, and closed on {closed_shards}")
 
 
-def created_again_while_away(context, *flags):
-    shards = Shards(context, "a", "b", offset_flags=[MERGING])
-    shards.ctl("topic", "create", "t", "--shards", "a", "--queues", 6, *flags)
-    shards.ctl("receive", "t", "--group", "slow", "--wait", "1s")
-    old = send(shards, "old", 12)
-    shards.brokers["a"].stop()
-    lose_offset_data(context, shards)
-    shards.offset.start()
-    accept_loss(shards)
-    give_up(shards, "a")
-    create = ("topic", "create", "t", *flags)
-    until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")
-    shards.brokers["a"].start()
-    await_holders(shards, ["b"], ["a"])
-    return shards, old
-
-
-@case("confirmed drains: the old messages of a topic with two ids arrive, and a drain waits for them")
-def _(context):
-    shards, old = created_again_while_away(context)
-    check("A topic with two ids" in troubles(shards)["shard_unhealthy"]["what"], troubles(shards))
-    new = send(shards, "new")
-    same(shards.places("t"), {"a": 12, "b": 5}, "messages")
-    drain_says(shards, "12 messages")
-
-    expect(shards, old | new)
-    drain_says(shards, "group 'slow' lacks 12 messages")
-    expect(shards, old | new, group="slow")
-
-    drain(shards)
-    await_well(shards)
-    shards.ctl("shard", "drain", "a", "--cancel")
-    shards.ctl("topic", "update", "t", "--shards", "a")
-    await_holders(shards, ["a"], ["b"])
-    expect(shards, send(shards, "back"))
-
-
-@case("confirmed drains: the old messages of a mixed topic with two ids arrive without a drain, also after a restart")
-def _(context):
-    shards, old = created_again_while_away(context, "--type", "mixed")
-    shards.brokers["a"].stop(signal.SIGKILL)
-    shards.brokers["a"].start()
-    shards.ctl("send", "t", "ordered", "--message-group", "customer")
-
-    expect(shards, old | {"ordered"})
-
-    shards.ctl("topic", "delete", "t", "--force")
-    await_well(shards)
-
-
-@case("confirmed drains: a restart does not make the shard forget who reads a topic with two ids")
-def _(context):
-    shards, _ = created_again_while_away(context)
-    shards.ctl("receive", "t", "--group", "later", "--wait", "1s", "--max", 32)
-    drain_says(shards, "group 'later' lacks")
-
-    shards.brokers["a"].stop()
-    shards.brokers["a"].start()
-
-    drain_says(shards, "group 'later' lacks")
-
-
-@case("confirmed drains: subscriptions count for both ids of a topic, and name the readers of the old one")
-def _(context):
-    shards, _ = created_again_while_away(context)
-    shards.ctl("group", "create", "declared", "--from", "latest")
-
-    shards.ctl("subscription", "create", "declared", "t", "--from", "earliest")
-
-    drain_says(shards, "group 'declared' lacks 12 messages")
-    until(lambda: "slow" in shards.ctl("subscription", "list"), MOVE_SECONDS, "the old reader is listed")
-
-
 def limits(shards):
     """Time to live and number of messages, as shard a has them."""
     topic = shards.brokers["a"].json("topic", "describe", "t")
     return topic["messageTtlSeconds"], topic["retention"]["messages"]
 
 
-@case("confirmed drains: a deleted subscription to a topic with two ids stays deleted")
-def _(context):
-    shards, old = created_again_while_away(context)
-    expect(shards, old)
-    until(lambda: "slow" in shards.ctl("subscription", "list"), MOVE_SECONDS, "the old reader is listed")
-
-    shards.ctl("subscription", "delete", "slow", "t", "--force")
-
-    drain_says(shards, "groups that have never read anything may want its 12 messages: slow")
-    shards.brokers["a"].stop()
-    shards.brokers["a"].start()
-    drain_says(shards, "groups that have never read anything may want its 12 messages: slow")
-    check("slow" not in shards.ctl("subscription", "list"), "it came back")
-
-
-@case("confirmed drains: a higher limit counts for both ids of a topic, and a lower one spares the old messages")
-def _(context):
-    shards, old = created_again_while_away(context, "--message-ttl", "1h")
-
-    shards.ctl("topic", "update", "t", "--message-ttl", "2h", "--retention-messages", 1)
-
-    until(lambda: limits(shards) == (7200, 0), MOVE_SECONDS, "the old topic has the longer time to live")
-    expect(shards, old, group="slow")
-
-
-def replaced_after_backup(context, *offset_flags):
+def replaced_after_backup(context):
     """The backup has an earlier topic of the same name, with other settings and another reader."""
-    shards = Shards(context, "a", "b", offset_flags=offset_flags)
+    shards = Shards(context, "a", "b")
     shards.ctl("topic", "create", "t", "--shards", "b", "--retention-messages", 1)
     shards.ctl("receive", "t", "--group", "former", "--wait", "1s")
     context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
@@ -216,29 +117,6 @@ def _(context):
     shards.ctl("topic", "update", "t", "--message-ttl", "30m")
     until(lambda: limits(shards) == (1800, 0), MOVE_SECONDS, "the change reaches the shard")
     expect(shards, sent | send(shards, "new"))
-
-
-@case("confirmed drains: what was sent, declared and raised for the predecessor of a topic counts for the topic")
-def _(context):
-    shards, sent = replaced_after_backup(context, MERGING)
-    shards.brokers["a"].stop()
-    lose_offset_data(context, shards, "copy")
-    shards.offset.start()
-    restart_registry(shards)
-    await_holders(shards, ["b"], [])
-    give_up(shards, "a")
-    shards.ctl("topic", "update", "t", "--message-ttl", "2h", "--retention-messages", 100)
-    shards.ctl("group", "create", "declared")
-    shards.ctl("subscription", "create", "declared", "t")
-    sent |= send(shards, "meanwhile")
-
-    shards.brokers["a"].start()
-
-    await_holders(shards, ["a"], ["b"])
-    same(limits(shards), (7200, 0), "limits")
-    drain_says(shards, "group 'declared' lacks 5 messages", shard="b")
-    expect(shards, sent)
-    expect(shards, sent, group="declared")
 
 
 def created_again_after_backup(context, before, after):
@@ -381,26 +259,6 @@ def _(context):
     await_holders(shards, ["b"], ["a"])
     expect(shards, lost)
     drain(shards)
-
-
-@case("confirmed drains: one does not begin while a broker of the shard is too old", older=True)
-def _(context):
-    program = older_program()
-    offset = context.server(NOT_FINAL, role="offset")
-    registry = context.server("--registry.offset_endpoints=" + offset.endpoint, role="registry")
-    flags = ("--broker.offset_endpoints=" + offset.endpoint, "--broker.registries=" + registry.endpoint)
-    flags += ("--broker.route_lifetime=1s", *SMALL_SEGMENTS)
-    Server(context, *flags, "--broker.shard=b", role="broker", endpoint=free_address()).start()
-    old = AnyVersion(context, *flags, "--broker.shard=a", role="broker", endpoint=free_address()).restart(program)
-    until(lambda: sum(one["serving"] for one in registry.cluster()["shards"]) == 2, MOVE_SECONDS, "both shards")
-    registry.ctl("topic", "create", "t", "--shards", "a")
-
-    check("too old for a drain" in registry.ctl("--timeout", "3s", "shard", "drain", "a", status=WAITS), "it waits")
-    check("too old for a drain" in registry.ctl("shard", "drain", "a", "--no-wait", status=REFUSED), "it refuses")
-
-    same(registry.json("topic", "describe", "t")["shards"], ["a"], "shards")
-    old.restart()
-    check("is empty" in registry.ctl("shard", "drain", "a"), "after the upgrade")
 
 
 def moved_twice(context):

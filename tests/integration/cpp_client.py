@@ -14,7 +14,7 @@ from harness import ROOT, case, check, free_address, same, until
 import cpp_agent
 from agent import Agent, AgentError, Client, Producer, PushConsumer, SimpleConsumer
 from cpp_agent import message, send_all
-from released_programs import released_folder
+from released_programs import last_release
 
 SECONDS = 60
 PRINTED = {
@@ -147,17 +147,12 @@ def _(context, agent):
     every_kind_arrives(agent, context.server("--broker.transaction.first_check=2s"))
 
 
-@case("C++ client: it works with the server of commit f34cc78", older=True)
+@case("C++ client: it works with the server of 0.4.0", older=True)
 def _(context):
-    folder = released_folder("f34cc78")
-    for name in ("fulmar", "fulmarctl"):  # without the variables of the harness that they do not know
-        unset = "unset FULMAR_SERVER_CLASSIC_LISTEN FULMAR_CONSOLE_LISTEN"
-        context.write_script(name, f'#!/bin/sh\n{unset}\nexec "{folder}/{name}" "$@"\n')
     with agent_of(context) as agent:
-        new, context.bin = context.bin, context.dir
+        new, context.bin = context.bin, last_release()
         server = context.server()
         run_examples(new, server)
-        check(0 < requests(server, "SendMessage") < 100, "the 100 orders of the tour were not sent in batches")
         every_kind_arrives(agent, server)
 
 

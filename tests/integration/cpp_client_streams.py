@@ -1,7 +1,8 @@
-"""The C++ client when its streams break, and when servers gain or lose them."""
+"""The C++ client when its streams break, and when leaders of two versions take turns."""
 
 import concurrent.futures
 import contextlib
+import functools
 import signal
 
 from bench_loads import end_to_end
@@ -18,7 +19,7 @@ from cpp_client import (
 )
 from harness import case, check, free_address, port_of, same, until
 from streams import MESSAGE_GROUP, batch, store
-from streams_of_versions import WITHOUT_STREAMS, MixedCluster
+from streams_of_versions import MixedCluster
 
 # isort: split
 from slow_line import SlowLine
@@ -115,27 +116,26 @@ def _(context, agent):
     same(sorted(int(got.body) for one in (stuck, other) for got in one.deliveries()), list(range(600)))
 
 
-@case(f"C++ client: it falls back while a broker of {WITHOUT_STREAMS} leads, and returns to streams", older=True)
+@case("C++ client: its streams keep the order while leaders of 0.4.0 and of today take turns", older=True)
 def _(context):
     cluster = MixedCluster(context)
     cluster.ctl("topic", "create", "t", "--type=fifo")
     cluster.let_lead(cluster.NEW)
-    new, sent = cluster.brokers[cluster.NEW], []
+    sent = []
     with agent_of(context, ask_again_ms=1000) as agent:
         producer = Producer(agent, cluster.registry.endpoint, timeout_ms=SECONDS * 1000)
         consumer = PushConsumer(agent, cluster.registry.endpoint, "g", {"t": "*"})
 
-        def more_pass_over_streams():
-            before = {rpc: requests(new, rpc) for rpc in ("Publish", "Consume")}
+        def more_pass_over_streams(leader, before):
             sent.extend(stored(producer, in_groups(range(len(sent), len(sent) + 2 * GROUPS))))
             all_come_in_order(consumer, len(sent))
-            return all(requests(new, rpc) > count for rpc, count in before.items())
+            return all(requests(leader, rpc) > count for rpc, count in before.items())
 
-        until(more_pass_over_streams, SECONDS, "streams are used")
-        cluster.let_lead(cluster.OLD)
-        more_pass_over_streams()
-        cluster.let_lead(cluster.NEW)
-        until(more_pass_over_streams, 2 * SECONDS, "streams are used again")
+        for place in (cluster.NEW, cluster.OLD, cluster.NEW):
+            cluster.let_lead(place)
+            leader = cluster.brokers[place]
+            before = {rpc: requests(leader, rpc) for rpc in ("Publish", "Consume")}
+            until(functools.partial(more_pass_over_streams, leader, before), 2 * SECONDS, "streams are used")
 
 
 @case("C++ client: fulmar-bench --library counts what the server has stored, and misses none")

@@ -1,4 +1,4 @@
-"""Errors carry a reason for programs, and still have the words by which earlier programs know them."""
+"""Errors carry a reason for programs, and still have the words that name their cause."""
 
 import re
 
@@ -34,9 +34,9 @@ def refusal_of_send(server, topic):
 
 
 def check_refusal(refusal, reason, words):
-    """`words` are what released programs look for. A group in them is the number."""
+    """`words` must be in the text. A group in them is the number."""
     found = re.search(words, refusal[1])
-    check(found, f"released programs need {words!r} in {refusal[1]!r}")
+    check(found, f"{words!r} is missing in {refusal[1]!r}")
     same(refusal[0], "=".join([reason, *found.groups()]), refusal[1])
 
 

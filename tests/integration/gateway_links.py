@@ -1,14 +1,13 @@
 """The connections from a registry to its brokers."""
 
 from access import certificate
-from harness import case, check, free_address, same, until
+from harness import NOT_FINAL, case, check, free_address, same, until
 from promise_table.grpc_wire import decode
 from promise_table.stream_wire import OK, Stream
-from released_programs import released_folder
+from released_programs import last_release
 from shards import Shards
 from streams import batch, publish, store
 
-UNIMPLEMENTED = 12
 
 
 def check_round_trip(registry, body):
@@ -67,14 +66,12 @@ def _(context):
     check_round_trip(registry, "with the new certificate")
 
 
-@case("gateway links: brokers of commit f34cc78 serve single calls, and are named as too old for streams", older=True)
+@case("gateway links: brokers of 0.4.0 serve single calls and streams", older=True)
 def _(context):
-    folder = released_folder("f34cc78")
-    shards = Shards(context, registry_flags=["--server.loops=1"])  # Each loop takes its own turns.
-    unset = "unset FULMAR_SERVER_CLASSIC_LISTEN FULMAR_CONSOLE_LISTEN"  # which that version does not know
-    context.write_script("fulmar", f'#!/bin/sh\n{unset}\nexec "{folder}/fulmar" "$@"\n')
-    (context.dir / "fulmarctl").symlink_to(context.bin / "fulmarctl")
-    context.bin = context.dir
+    shards = Shards(
+        context, offset_flags=[NOT_FINAL], registry_flags=["--server.loops=1"]
+    )  # Each loop takes its own turns.
+    context.bin = last_release()
     for name in ("a", "b"):
         shards.add(name)
     shards.ctl("topic", "create", "t", "--type", "normal", "--shards", "a,b")
@@ -82,6 +79,5 @@ def _(context):
     for number in range(4):
         check_round_trip(shards.registry, f"m{number}")
     same(shards.places("t"), {"a": 2, "b": 2})
-    end = publish(shards.registry, batch("a"))[1]
-    same(end[:2], (UNIMPLEMENTED, 0))
-    check("too old" in end.text, end)
+    same(publish(shards.registry, batch("a"))[1].status, OK)
+    same(sum(shards.places("t").values()), 5, "messages")

@@ -28,8 +28,7 @@ SANITIZED = "ASAN_OPTIONS" in os.environ
 LOGS = ROOT / "build" / "logs" / ("sanitizers" if SANITIZED else "integration")
 SLOWNESS = 3 if SANITIZED else 1  # the same cases hold the release build to their times
 SMALL_SEGMENTS = ["--broker.log.segment_bytes=8MiB", "--offset.log.segment_bytes=4MiB"]
-NOT_FINAL = "--offset.first_format_version=1"  # for new clusters that an older program is to join or open
-MERGING = "--offset.first_format_version=2"  # for clusters that merge two topics or groups with one name, as 0.2.0 did
+NOT_FINAL = "--offset.first_format_version=4"  # for new clusters that the last release is to join or open
 
 
 @dataclasses.dataclass
@@ -45,7 +44,7 @@ CASES = []
 
 def case(name, gate=False, sanitized=True, older=False):
     """Registers a function as a test; `name` is the sentence that holds. `gate`: it is one of the quick tests that every change must pass.
-    `sanitized`: it also exists for programs with a sanitizer. `older`: it runs the programs of an older release."""
+    `sanitized`: it also exists for programs with a sanitizer. `older`: it runs the programs of the last release."""
     def register(function):
         if sanitized or not SANITIZED:
             CASES.append(Case(name, function, gate, older))

@@ -7,10 +7,10 @@ from classic_client import Client
 from classic_consumer import Member
 from harness import NOT_FINAL, case, check, same, until
 from kept_messages import QUICK, SECONDS, bodies_in, first_offset, outlive_retention
+from released_programs import last_release
 from retries import DEAD, always, received
 from shards import Shards
 from shortened_logs import restore
-from streams_of_versions import older_program
 
 NEVER = 18  # as a delay level: two hours
 SHORT_INVISIBLE = "--broker.receive.min_invisible_duration=1s"
@@ -258,12 +258,12 @@ def _(context):
     until(lambda: first_offset(server, "%DLQ%g") == 1, SECONDS, "the shorter time applies")
 
 
-@case("kept for the absent: dead letters keep their time through a visit of f34cc78", older=True)
+@case("kept for the absent: dead letters keep their time through a visit of 0.4.0", older=True)
 def _(context):
     server = dead_letter_of_kept_topic(context, "--keep-unconsumed", "720h", flags=[NOT_FINAL])
     server.ctl("topic", "delete", "t")
-    newer = [word for word in server.command() if word != NOT_FINAL]
-    server.command = lambda: [*older_program(), *(word for word in newer[1:] if "retention.time" not in word)]
+    newer = server.command()
+    server.command = lambda: [last_release() / "fulmar", *newer[1:]]
     restart(server)
     same(dead_letters(server), 1, "dead letters in the older version")
 

@@ -1,23 +1,26 @@
 """A drain outlives the data of the offset service."""
 
-import pathlib
 import shutil
-import time
 
 from harness import case, check, same, until
-from released_programs import released_folder
+from released_programs import last_release
 from shards import MOVE_SECONDS, Shards
 
 
 def drain(shards, name):
     check("is empty" in shards.ctl("shard", "drain", name), "the drain ends")
-    await_marks(shards, f"{name} drained")
+    await_marks(shards, name, is_drained=True)
 
 
-def await_marks(shards, text):
+def await_marks(shards, name, is_drained):
+    """Waits until the log of each broker has the mark, in the layout of services/index/FORMAT.md."""
+    mark = bytes([0x0A, len(name)]) + name.encode() + (b"\x10\x01" if is_drained else b"") + b"\x18"
     for broker in shards.brokers.values():
-        marks = broker.data / "drained-shards"
-        until(lambda marks=marks: marks.exists() and text in marks.read_text(), MOVE_SECONDS, "the broker has noted it")
+
+        def has_it(broker=broker):
+            return any(mark in path.read_bytes() for path in broker.data.glob("broker/log/segments/*.seg"))
+
+        until(has_it, MOVE_SECONDS, "the broker has noted it")
 
 
 def lose_offset_data(context, shards, backup=None):
@@ -49,10 +52,8 @@ def shards_of_new_topics(shards, prefix):
 
 
 def restart_brokers(shards):
-    """Afterwards, only their logs have the drains."""
     for broker in shards.brokers.values():
         broker.stop()
-        (broker.data / "drained-shards").unlink()
         broker.launch()
 
 
@@ -70,7 +71,7 @@ def _(context):
     same(shards_of_new_topics(shards, "second"), {"a"}, "shards")
 
     shards.offset.ctl("shard", "drain", "b", "--cancel")
-    await_marks(shards, "b in-use")
+    await_marks(shards, "b", is_drained=False)
     shards.offset.stop()
     shards.offset.start()
     same(shards_of_new_topics(shards, "third"), {"a", "b"}, "shards after the cancellation")
@@ -116,7 +117,7 @@ def _(context):
     drain(shards, "b")
     context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
     shards.ctl("shard", "drain", "b", "--cancel")
-    await_marks(shards, "b in-use")
+    await_marks(shards, "b", is_drained=False)
     lose_offset_data(context, shards, "copy")
     restart_brokers(shards)
     shards.offset.start()
@@ -124,28 +125,9 @@ def _(context):
     same(shards_of_new_topics(shards, "new"), {"a", "b"}, "shards")
 
 
-@case("lost drains: one that an earlier version has kept only in a broker's file enters the logs")
-def _(context):
-    shards = Shards(context, "a", "b", offset_flags=["--offset.first_format_version=3"])
-    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
-    shards.brokers.pop("b").stop()
-    broker = shards.brokers["a"]
-    broker.stop()
-    (broker.data / "drained-shards").write_text(f"damaged\nb drained {time.time_ns() // 1000}\n")
-    lose_offset_data(context, shards, "copy")
-    shards.offset.start()
-    broker.start()
-    same(shards_of_new_topics(shards, "first"), {"a"}, "shards")
-
-    lose_offset_data(context, shards, "copy")
-    restart_brokers(shards)
-    shards.offset.start()
-    same(shards_of_new_topics(shards, "second"), {"a"}, "shards without the file")
-
-
 def check_mixed(context, upgrade_first):
     """The processes of one role are upgraded before the drain, and the others afterwards. In the end, all go back."""
-    new, old = context.bin, pathlib.Path(released_folder("b80f9d7"))
+    new, old = context.bin, last_release()
     context.bin = old
     shards = Shards(context, "a", "b")
     shards.offset.listen = shards.offset.endpoint
@@ -182,11 +164,11 @@ def check_mixed(context, upgrade_first):
     check_restore("older")
 
 
-@case("lost drains: one survives restores while the brokers are newer than the offset service of b80f9d7", older=True)
+@case("lost drains: one survives restores while the brokers are newer than the offset service of 0.4.0", older=True)
 def _(context):
     check_mixed(context, "broker")
 
 
-@case("lost drains: one survives restores while the offset service is newer than the brokers of b80f9d7", older=True)
+@case("lost drains: one survives restores while the offset service is newer than the brokers of 0.4.0", older=True)
 def _(context):
     check_mixed(context, "offset")

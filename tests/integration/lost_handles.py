@@ -1,6 +1,5 @@
 """What a client or an operator has kept from a lost history never names a message of the new one."""
 
-import base64
 import functools
 import shutil
 
@@ -96,20 +95,3 @@ def check_held(go_back, context):
 for loss, start, gate in (("a start on a snapshot", start_on_snapshot, True), ("a restore", start_restored, False)):
     for kind, check_kind in (("receipt handles", check_receipts), ("recall handles and transaction ids", check_held)):
         case(f"lost handles: after {loss}, earlier {kind} end nothing", gate)(functools.partial(check_kind, start))
-
-
-@case("lost handles: those from before finalising stay valid, and have the bytes that 0.2.0 reads", gate=True)
-def _(context):
-    server = context.server("--offset.first_format_version=2")
-    handle, batches = send_and_hold(server, "old")
-    recall, _, number = send_held(server)
-    same((base64.urlsafe_b64decode(handle[:4])[0], batches[0][0]), (1, 4), "the versions of the handles")
-    check(int(number.rpartition(":")[2]) < 1 << 20, number, "is not a position")
-
-    server.ctl("cluster", "finalize")
-    restart(server)
-
-    server.ctl("ack", "t", handle, "--group", "g")
-    same(settle(server, "stream", batches), {ACCEPTED}, "the batch")
-    server.ctl("recall", "later", recall)
-    server.ctl("transaction", "commit", number)

@@ -3,9 +3,8 @@
 import json
 
 from confirmed_drains import expect, send
-from cpp_client import PushConsumer, agent_of, delivered
-from harness import MERGING, case, check, free_address, port_of, same, until
-from lost_drains import give_up, lose_offset_data
+from harness import case, check, free_address, port_of, same, until
+from lost_drains import lose_offset_data
 from released import KEEP, unpack
 from restored_clusters import await_lag, restore
 from shards import MOVE_SECONDS, Shards
@@ -17,8 +16,8 @@ from slow_line import CuttableLine
 class CutOff(Shards):
     """Shard a has the topic t, and reaches the offset service over `line`."""
 
-    def __init__(self, context, *topic_flags, offset_flags=()):
-        super().__init__(context, offset_flags=offset_flags)
+    def __init__(self, context, *topic_flags):
+        super().__init__(context)
         self.line = CuttableLine(port_of(free_address()), port_of(self.offset.endpoint), 10**9)
         flags = ("--broker.offset_endpoints=" + self.line.endpoint, "--broker.retention.check_interval=200ms")
         self.shard = self.brokers["a"] = self.add("a", *flags)
@@ -85,47 +84,6 @@ def _(context):
     same(shards.take(), sent, "messages")
 
 
-def group_created_again_during_break(context, start):
-    shards = CutOff(context, offset_flags=[MERGING])
-    shards.ctl("group", "create", "g")
-    old = shards.put("old")
-    same(shards.take(), old, "messages of the first group")
-    shards.line.cut()
-    shards.ctl("group", "delete", "g", "--force")
-    shards.ctl("group", "create", "g", "--from", start)
-    return shards, old
-
-
-def mend_and_await_subscription(shards):
-    shards.mend()
-    until(lambda: shards.json("subscription", "list"), MOVE_SECONDS, "the new group has a subscription")
-
-
-@case("missed changes: a group that is created again during a break does not get again what it has acknowledged")
-def _(context):
-    for streams in (True, False):
-        shards, _ = group_created_again_during_break(context, "latest")
-        with agent_of(context, streams=streams) as agent:
-            consumer = PushConsumer(agent, shards.shard.endpoint, "g", {"t": "*"})
-            sent = shards.put("new")
-            delivered(consumer, len(sent))
-
-            mend_and_await_subscription(shards)
-
-            sent += shards.put("last")
-            same([got.body.decode() for got in delivered(consumer, len(sent))], sent, "messages")
-
-
-@case("missed changes: such a group gets the old messages if it starts with them")
-def _(context):
-    shards, old = group_created_again_during_break(context, "earliest")
-    same(shards.put("new"), shards.take(), "messages during the break")
-
-    mend_and_await_subscription(shards)
-
-    expect(shards, set(old))
-
-
 def skip_all(shards):
     shards.ctl("group", "create", "g")
     shards.ctl("subscription", "create", "g", "t", "--from", "earliest")
@@ -185,36 +143,11 @@ def _(context):
     expect(shards, sent)
 
 
-@case("missed changes: the deletion of a subscription also ends its place under the topic's earlier id")
-def _(context):
-    shards = Shards(context, "a", "b", offset_flags=[MERGING])
-    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
-    shards.brokers["b"].stop()
-    shards.ctl("topic", "create", "t", "--shards", "a")
-    sent = send(shards, "m")
-    skip_all(shards)
-    shards.brokers["a"].stop()
-    lose_offset_data(context, shards, "copy")
-    shards.offset.start()
-    shards.brokers["b"].start()
-    give_up(shards, "a")
-    create = ("topic", "create", "t", "--shards", "b")
-    until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")
-    skip_all(shards)
-    declare_again(shards, "subscription", "delete", "g", "t")
-
-    shards.brokers["a"].start()
-
-    expect(shards, sent)
-
-
 @case("missed changes: progress of format version 1 does not count for a group that was created again since")
 def _(context):
-    server = context.server(*KEEP, data=unpack(context, "af129d0"))
-    server.stop()
-    context.fulmar("backup", "--data", server.data, "--to", "copy")
-    server.start()
-    server.ctl("cluster", "finalize")
+    data = unpack(context, "af129d0")
+    context.fulmar("backup", "--data", data, "--to", "copy")
+    server = context.server(*KEEP, data=data)
     server.ctl("group", "delete", "g-normal", "--force")
     server.ctl("group", "create", "g-normal")
     server.ctl("subscription", "create", "g-normal", "t-normal", "--from", "earliest")

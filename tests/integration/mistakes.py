@@ -3,7 +3,7 @@
 import signal
 
 from grpc_calls import MESSAGING, call
-from harness import MERGING, SMALL_SEGMENTS, Server, case, check, free_address, same, until
+from harness import SMALL_SEGMENTS, Server, case, check, free_address, same, until
 
 PATIENCE = 60  # far more than it takes: a test machine may be busy
 
@@ -135,28 +135,6 @@ def _(context):
     cluster.brokers[0].process.send_signal(signal.SIGCONT)
 
     until(lambda: "broadcast" in cluster.registry.ctl("group", "list"), PATIENCE, "the group is back as it was")
-
-
-@case("a deleted group's settings do not return to its successor after a restore")
-def _(context):
-    cluster = Cluster(context, "a", "b", offset_flags=[MERGING])
-    running, late = cluster.brokers
-    cluster.registry.ctl("group", "create", "g", "--mode", "broadcast")
-    until(lambda: late.run_ctl("group", "describe", "g").returncode == 0, PATIENCE, "the shard knows it")
-    created = cluster.registry.json("group", "describe", "g")["created"]
-    backup = context.dir / "copy"
-    context.fulmar("backup", "--data", cluster.offset.data, "--to", backup)
-    late.stop()
-    running.ctl("group", "delete", "g", "--force")
-    running.ctl("group", "create", "g")
-    until(lambda: running.run_ctl("group", "describe", "g").returncode == 0, PATIENCE, "the shard knows it")
-    cluster.return_with("older", backup)
-    until(lambda: "clustering" in running.run_ctl("group", "list").stdout, PATIENCE, "the successor is back")
-
-    late.start()
-
-    until(lambda: created in running.run_ctl("--output=json", "group", "list").stdout, PATIENCE, "the two are one")
-    check("clustering" in running.ctl("group", "list"), "the old settings have returned")
 
 
 @case("a second broker that was started without --broker.shard is refused, and moves no group's position")

@@ -7,8 +7,8 @@ import os
 import shutil
 import signal
 
+from checked_queues import MessageGroups, Messages
 from harness import SMALL_SEGMENTS, Server, case, check, until
-from index_formats import MessageGroups, Messages
 from replicas import FILL_SECONDS, Cluster
 
 OTHER = os.environ.get("FULMAR_OTHER_SERVER")

@@ -25,7 +25,7 @@ from classic_consumer import Consumer
 from classic_groups import CONNECTIONS
 from harness import NO_SECOND_PORT, Server, case, check, free_address, port_of, same, until
 from promise_table.stream_wire import Stream
-from released_programs import released_folder
+from released_programs import last_release
 from small_disks import need_mounts
 from streams import batch
 
@@ -228,9 +228,9 @@ def _(context):
     same(cluster.all[1].server.process.poll(), None, "the owner's exit code")
 
 
-@case("peers: so does one of version 0.2.0", older=True)
+@case("peers: so does one of version 0.4.0", older=True)
 def _(context):
-    check_standalone_grows(context, pathlib.Path(released_folder("3762089")))
+    check_standalone_grows(context, last_release())
 
 
 @case("peers: a standalone server's data is refused under another id than 1, and stays whole")

@@ -10,12 +10,13 @@ import time
 
 import promises
 from harness import case, check, same
-from promises import NEWEST_FORMAT
+from promises import NEWEST_FORMAT, OLDEST_RUNNING_FORMAT
 from wrong_clocks import Clock
 
 RELEASED = pathlib.Path(__file__).resolve().parent / "released"
 # Messages older than retention allows would go at the first look.
 KEEP = ["--broker.retention.time=876000h", "--broker.log.segment_bytes=4MiB", "--offset.log.segment_bytes=4MiB"]
+MIGRATE = "--migrate"
 
 
 def unpack(context, version):
@@ -34,6 +35,11 @@ def check_notes(server):
     same(bodies(server.receive("t-notes", "g-reset", 4)), [f"note {n}" for n in range(7, 11)])
     same(len(server.lines("dlq", "list", "g-orphan")), 1, "dead letters of a deleted topic")
     same(server.json("group", "describe", "g-again")["lag"], 1, "the dead letter that was given back")
+    first, second = server.lines("dlq", "list", "g-again")
+    same(bodies(server.receive(first["originTopic"], "g-again", 1)), [first["body"]])
+    server.ctl("dlq", "retry", "g-again")
+    same(bodies(server.receive(second["originTopic"], "g-again", 1)), [second["body"]], "the other dead letter")
+    same(server.json("group", "describe", "g-again")["lag"], 0)
 
 
 def check_subscriptions(server):
@@ -62,10 +68,14 @@ def since(first):
 def data_opens(version, finalized, context):
     data = unpack(context, version)
     server = context.server(*KEEP, data=data)
-    same(server.cluster()["formatVersion"], promises.RELEASED[version])
+    same(server.cluster()["formatVersion"], OLDEST_RUNNING_FORMAT)
     if finalized:
         same(server.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": True})
+    check_everything(context, server, version)
 
+
+def check_everything(context, server, version, rebuilds=True):
+    data = context.dir / version
     types = {topic["name"]: topic["type"] for topic in server.json("topic", "list")}
     if version in since("b80f9d7"):
         check_channels_and_filters(server, promises.RELEASED[version])
@@ -137,16 +147,18 @@ def data_opens(version, finalized, context):
         "dead letters after another start",
     )
 
+    if not rebuilds:
+        return
+
     # A start reads only the end of the log. This decodes every record.
     server.stop()
-    context.fulmar("index", "rebuild", "--data", data, *KEEP)
+    context.fulmar("index", "rebuild", "--data", server.data, *KEEP)
     server.start()
     same([letter["keys"][0] for letter in server.lines("dlq", "list", "g-dead")], dead, "with a new index")
 
 
-@case("the limits of topics that f34cc78 stored still hold, also with an index made from its log", gate=True)
-def _(context):
-    data = unpack(context, "f34cc78")
+def limits_hold(version, context):
+    data = unpack(context, version)
     for group in ("g-as-stored", "g-rebuilt"):
         server = context.server(*KEEP, data=data)
         same(sorted(bodies(server.receive("t-compact", group, 3))), ["value 10", "value 11", "value 12"])
@@ -157,9 +169,8 @@ def _(context):
         context.fulmar("index", "rebuild", "--data", data, *KEEP)
 
 
-@case("the backup that 3762089 made is whole, and a restore of it has everything", gate=True)
-def _(context):
-    backup = unpack(context, "3762089") / "backup"
+def backup_is_whole(version, context):
+    backup = unpack(context, version) / "backup"
     context.fulmar("backup", "verify", "--from", backup)
     context.fulmar("restore", "--from", backup, "--data", "restored")
     plan = context.run_fulmar("restore", "standalone", "--from", backup, "--data", "other", "--dry-run")
@@ -167,8 +178,7 @@ def _(context):
 
     server = context.server(*KEEP, data=context.dir / "restored")
     same(server.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": True})
-    same(sorted(bodies(server.receive("t-normal", "g-new", 40))), sorted(f"normal {n}" for n in range(1, 41)))
-    check_subscriptions(server)
+    check_everything(context, server, version)
 
 
 def deleted_topic_comes_back(version, context):
@@ -180,7 +190,9 @@ def deleted_topic_comes_back(version, context):
     same(len(server.receive("t-kept", "g-kept", 3)), 3)
 
 
-def everything_is_offered(version, context):
+@case("every key, command and flag of the last release is still there", gate=True)
+def _(context):
+    version = list(promises.RELEASED)[-1]
     keys = context.fulmar("config", "--describe")
     help_of = {}
     missing = []
@@ -203,12 +215,17 @@ def everything_is_offered(version, context):
 
 for commit in promises.RELEASED:
     case(f"the data of {commit} opens with everything in it", gate=True)(functools.partial(data_opens, commit, False))
-    case(f"every key, command and flag of {commit} is still there", gate=True)(
-        functools.partial(everything_is_offered, commit)
-    )
-for commit in promises.OLDER:
-    case(f"the data of {commit} has everything after finalising", gate=commit == promises.OLDER[-1])(
+    case(f"the data of {commit} has everything after finalising", gate=promises.LAST_RELEASE.startswith(commit))(
         functools.partial(data_opens, commit, True)
+    )
+for commit in since("f34cc78"):
+    case(
+        f"the limits of topics that {commit} stored still hold, also with an index made from its log",
+        gate=commit == "f34cc78",
+    )(functools.partial(limits_hold, commit))
+for commit in since("3762089"):
+    case(f"the backup that {commit} made is whole, and a restore of it has everything", gate=commit == "3762089")(
+        functools.partial(backup_is_whole, commit)
     )
 for commit in since("b80f9d7"):
     case(f"a topic that {commit} has deleted comes back with its progress", gate=True)(

@@ -5,8 +5,8 @@ import json
 
 from changing_members import SECONDS, Peer
 from harness import case, check, same, until
-from promises import NEWEST_FORMAT
-from released import KEEP, bodies, since, unpack
+from promises import NEWEST_FORMAT, OLDEST_RUNNING_FORMAT, RELEASED
+from released import KEEP, MIGRATE, bodies, since, unpack
 
 
 def history_in(target):
@@ -18,8 +18,9 @@ def peers_serve(commit, context):
     folders = unpack(context, commit) / "peers"
     cluster = int((folders / "4/offset/log/members").read_text().split()[1])
     peers = [Peer(number) for number in (1, 2, 4)]
+    flags = [MIGRATE] if RELEASED[commit] < OLDEST_RUNNING_FORMAT else []
     for peer in peers:
-        peer.launch(context, peers, KEEP[0], data=folders / str(peer.number))
+        peer.launch(context, peers, KEEP[0], *flags, data=folders / str(peer.number))
     server = peers[0].server
 
     until(lambda: server.run_ctl("cluster", "finalize").returncode == 0, SECONDS, "they are finalised")

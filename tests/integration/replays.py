@@ -14,6 +14,7 @@ from classic_producer import Producer
 from classic_tools import Tool
 from harness import case, check, same, until
 from shards import Shards
+from wrong_clocks import Clock
 
 CONFLICT = 4
 RESET = ("group", "reset-offset", "g", "--topic", "t")
@@ -328,7 +329,10 @@ def _(context):
 
 @case("replays: mqadmin does not skip on one shard while it may repeat on another")
 def _(context):
-    shards = Shards(context, "a", "b")
+    shards, clock = Shards(context, "a", "b"), Clock(context)
+    shards.brokers["b"].stop()
+    shards.brokers["b"].environment = clock.environment
+    shards.brokers["b"].start()
     shards.ctl("topic", "create", "t", "--queues", 1)
     shards.ctl("group", "create", "g")
     shards.ctl("subscription", "create", "g", "t")
@@ -339,12 +343,12 @@ def _(context):
         tool = Tool(shards.brokers["b"])
         return tool.ask(MQADMIN_RESET, group="g", topic="t", timestamp=str(int(seconds * 1000)), isForce="true")
 
-    time.sleep(31)  # A younger time stands for `now`.
+    clock.set_ahead(31)  # A younger time stands for `now`.
 
     check("on other shards, but also skip 1 that" in reset_to(between)[1], "it refuses")
     same(shards.json("group", "describe", "g")["lag"], 1)
     same(reset_to(0), (SUCCESS, ""), "a replay that skips nothing")
-    same(reset_to(time.time() - 1), (SUCCESS, ""), "a skip to now")
+    same(reset_to(time.time() + 30), (SUCCESS, ""), "a skip to now")
     same(shards.json("group", "describe", "g")["lag"], 0)
 
 
@@ -374,17 +378,3 @@ def _(context):
 
     server.ctl(*re.search(r"`fulmarctl (.*)`", said)[1].split())
     same(server.json("group", "describe", "g")["lag"], 0)
-
-
-@case("replays: more queues say what they can cost until the upgrade is finalised", gate=True)
-def _(context):
-    server = context.server("--offset.first_format_version=3")
-    topic_with(server, 5)
-    server.ctl("group", "create", "g")
-    server.ctl("subscription", "create", "g", "t", "--from", "earliest")
-
-    said = server.run_ctl("topic", "update", "t", "--queues", 2).stderr
-
-    check("until the upgrade is finalised" in said and "5 messages of topic t, which new" in said, said)
-    server.ctl("cluster", "finalize")
-    same(server.run_ctl("topic", "update", "t", "--queues", 3).stderr, "")

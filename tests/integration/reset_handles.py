@@ -4,7 +4,7 @@ import signal
 
 from harness import case, same, until
 from streams import MESSAGE_GROUP, Consumer, batch, publish, store
-from streams_of_versions import WITHOUT_STREAMS, MixedCluster
+from streams_of_versions import MixedCluster
 
 ACCEPTED, INVALID_HANDLE = 20000, 40013
 BODIES = ["0", "1", "2"]
@@ -80,13 +80,13 @@ def _(context):
     same(sorted(one["body"] for one in server.receive("t", "g", len(BODIES))), BODIES)
 
 
-@case(f"reset handles: a transfer keeps them void, and {WITHOUT_STREAMS} reads such progress", older=True)
+@case("reset handles: a transfer keeps them void, and 0.4.0 reads such progress", older=True)
 def _(context):
     cluster = MixedCluster(context)
     registry = cluster.registry
     cluster.ctl("topic", "create", "t", "--type=normal", "--queues=1")  # before let_lead() asks for it
     cluster.let_lead(cluster.NEW)
-    # Streams are not passed on to another leader, and let_lead() cannot tell two brokers of this version apart.
+    # Streams are not passed on to another leader.
     until(lambda: publish(registry, batch(["x"], topic="probe"))[0], 60, "the registry calls the new leader")
     fill(registry)
     old = hold(registry, "g")

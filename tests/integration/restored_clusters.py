@@ -6,8 +6,8 @@ import time
 
 from classic_consumer import QUERY_OFFSET, Consumer
 from classic_producer import COMMIT, ROLLBACK, Producer
-from confirmed_drains import accept_loss, await_well, created_again_while_away, drain, expect, send, troubles
-from harness import MERGING, case, check, same, until
+from confirmed_drains import accept_loss, await_well, drain, expect, send
+from harness import case, check, same, until
 from lost_drains import give_up, lose_offset_data
 from shards import MOVE_SECONDS, Shards
 
@@ -36,60 +36,6 @@ def _(context):
         server.start()
 
     expect(shards, sent)
-
-
-def deleted_after_backup(context, *send_flags, was_away=False):
-    """The shard is restored, or was away. It takes a message before the offset service is back."""
-    shards = Shards(context, "a", offset_flags=[MERGING])
-    broker = shards.brokers["a"]
-    for topic in ("t", "unused"):
-        shards.ctl("topic", "create", topic, "--type", "mixed")
-        shards.ctl("send", topic, "old")
-        shards.ctl("send", topic, "old and delayed", "--delay", "1h")
-    context.fulmar("backup", "--data", broker.data, "--to", "a")
-    if was_away:
-        broker.stop()
-    for topic in ("t", "unused"):
-        shards.ctl("topic", "delete", topic, "--force")
-    context.fulmar("backup", "--data", shards.offset.data, "--to", "offset")
-    if not was_away:
-        restore(context, broker, "a")
-    lose_offset_data(context, shards)
-    shards.offset.start()
-    broker.start()
-    new = ("send", "t", "new", *send_flags)
-    until(lambda: broker.run_ctl(*new).returncode == 0, MOVE_SECONDS, "the restored shard takes a message")
-    newer = ("topic", "create", "newer")
-    until(lambda: shards.registry.run_ctl(*newer).returncode == 0, MOVE_SECONDS, "the shard gets a newer definition")
-    shards.ctl("send", "newer", "x")
-    broker.stop()
-    lose_offset_data(context, shards, "offset")
-    shards.offset.start()
-    broker.start()
-
-    until(lambda: "was deleted at" in str(troubles(shards)), MOVE_SECONDS, "the status names the topic")
-    until(lambda: "topic_deleted_here" in broker.text(), MOVE_SECONDS, "the other topic is deleted again")
-    create = ("topic", "create", "t", "--type", "mixed")
-    until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")
-    expect(shards, {"new"})
-    same([one["body"] for one in shards.receive("t", "another", 1)], ["new"], "what is left of the topic")
-    shards.ctl("topic", "delete", "t", "--force")
-    await_well(shards)
-
-
-@case("restored clusters: an old deletion of a topic takes no message that was sent since")
-def _(context):
-    deleted_after_backup(context)
-
-
-@case("restored clusters: an old deletion of a topic takes no delayed message that was sent since")
-def _(context):
-    deleted_after_backup(context, "--delay", "15s")
-
-
-@case("restored clusters: nor does a deletion that the shard has missed")
-def _(context):
-    deleted_after_backup(context, was_away=True)
 
 
 @case("restored clusters: a registry that keeps running forgets a shard and a topic that are newer than the backup")
@@ -128,61 +74,6 @@ def _(context):
     until(lambda: "topic_deleted_here" in broker.text(), MOVE_SECONDS, "the topic is deleted")
 
 
-@case("restored clusters: an old deletion of a group takes no backlog that the group has gathered since")
-def _(context):
-    shards = Shards(context, "a", offset_flags=[MERGING])
-    broker = shards.brokers["a"]
-    shards.ctl("topic", "create", "t")
-    for group in ("g", "unused"):
-        shards.ctl("group", "create", group, "--from", "latest")
-    expect(shards, send(shards, "old"))
-    until(lambda: shards.json("subscription", "list"), MOVE_SECONDS, "the subscription is stored")
-    broker.stop()
-    for group in ("g", "unused"):
-        shards.ctl("group", "delete", group, "--force")
-    context.fulmar("backup", "--data", shards.offset.data, "--to", "offset")
-    lose_offset_data(context, shards)
-    shards.offset.start()
-    broker.start()
-    accept_loss(shards)
-    await_well(shards)
-    sent, long_after = send(shards, "new"), time.time() + 3
-    broker.stop()
-    lose_offset_data(context, shards, "offset")
-    shards.offset.start()
-    until(lambda: time.time() > long_after, 10, "those sends were no race with the deletion")
-
-    broker.start()
-
-    until(lambda: [one["name"] for one in shards.json("group", "list")] == ["g"], MOVE_SECONDS, "only g is back")
-    expect(shards, sent)
-    await_well(shards)
-
-
-@case("restored clusters: an old deletion takes no group whose subscription was stored again since")
-def _(context):
-    shards = Shards(context, "a", offset_flags=[MERGING])
-    broker = shards.brokers["a"]
-    shards.ctl("topic", "create", "t")
-    expect(shards, send(shards, "old"))
-    until(lambda: shards.json("subscription", "list"), MOVE_SECONDS, "the subscription is stored")
-    broker.stop()
-    shards.ctl("group", "delete", "g", "--force")
-    context.fulmar("backup", "--data", shards.offset.data, "--to", "offset")
-    lose_offset_data(context, shards)
-    shards.offset.start()
-    broker.start()
-    listed = ("subscription", "list")
-    until(lambda: " t " in shards.registry.run_ctl(*listed).stdout, MOVE_SECONDS, "the subscription is back")
-    shards.ctl("group", "describe", "g")  # the shard fetches what is stored
-
-    lose_offset_data(context, shards, "offset")
-    shards.offset.start()
-
-    until(lambda: "group_kept" in broker.text(), MOVE_SECONDS, "the group is kept")
-    until(lambda: " t " in shards.registry.run_ctl(*listed).stdout, MOVE_SECONDS, "its subscription is back again")
-
-
 @case("restored clusters: a classic group whose offsets are lost does not begin at the end")
 def _(context):
     shards = Shards(context)
@@ -217,27 +108,6 @@ def _(context):
         check(done.returncode != 0 and expected in done.stderr, done.stderr)
 
 
-def with_backlog_of_lost_group(context, create, has_predecessor=False):
-    """The shard is stopped, and the restored offset service knows nothing of the group that `create` makes."""
-    shards = Shards(context, "a", "b", offset_flags=[MERGING])
-    shards.ctl("topic", "create", "t", "--shards", "a")
-    send(shards, "too early")
-    if has_predecessor:
-        shards.ctl("group", "create", "g")
-    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
-    if has_predecessor:
-        shards.ctl("group", "delete", "g", "--force")
-    create(shards)
-    shards.brokers["a"].ctl("group", "describe", "g")
-    sent = send(shards, "m")
-    for broker in shards.brokers.values():
-        broker.stop()
-    lose_offset_data(context, shards, "copy")
-    shards.offset.start()
-    give_up(shards, "a", "b")
-    return shards, sent
-
-
 def declare(shards):
     shards.ctl("group", "create", "g")
     shards.ctl("subscription", "create", "g", "t", "--from", "latest")
@@ -249,27 +119,6 @@ def await_lag(shards, lag):
         return done.returncode == 0 and json.loads(done.stdout)["lag"] == lag
 
     until(has_it, MOVE_SECONDS, f"g has a lag of {lag}")
-
-
-def start_and_expect_backlog(shards, sent):
-    for broker in shards.brokers.values():
-        broker.start()
-    await_well(shards)
-    for _ in range(2):
-        await_lag(shards, len(sent))
-        shards.brokers["a"].stop()
-        shards.brokers["a"].start()
-    expect(shards, sent)
-
-
-@case("restored clusters: a lost group that is created again keeps the start of its subscription")
-def _(context):
-    shards, sent = with_backlog_of_lost_group(context, declare)
-
-    declare(shards)
-
-    start_and_expect_backlog(shards, sent)
-    same([(one["group"], one["origin"]) for one in shards.json("subscription", "list")], [("g", "operator")], "list")
 
 
 def with_shard_that_missed_a_group(context, backup):
@@ -346,68 +195,14 @@ def _(context):
     expect_wait_for_shard_a(shards)
 
 
-@case("restored clusters: a lost group that is created again keeps its own start")
-def _(context):
-    def create(shards):
-        shards.ctl("group", "create", "g", "--from", "latest")
-
-    shards, sent = with_backlog_of_lost_group(context, create)
-
-    create(shards)
-
-    for broker in shards.brokers.values():
-        broker.start()
-    await_well(shards)
-    expect(shards, sent)
-
-
-@case("restored clusters: a group keeps its subscription when its predecessor is changed")
-def _(context):
-    shards, sent = with_backlog_of_lost_group(context, declare, has_predecessor=True)
-
-    shards.ctl("group", "update", "g", "--max-attempts", 5)
-
-    start_and_expect_backlog(shards, sent)
-
-
-@case("restored clusters: a shard gives back the subscriptions to a topic with two ids")
-def _(context):
-    shards, _ = created_again_while_away(context)
-    shards.ctl("group", "create", "later")
-    shards.brokers["b"].stop()
-    context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
-    shards.brokers["a"].ctl("receive", "t", "--group", "later", "--wait", "1s")
-    until(lambda: "later" in shards.ctl("subscription", "list"), MOVE_SECONDS, "the reader is listed")
-
-    lose_offset_data(context, shards, "copy")
-    shards.offset.start()
-
-    until(lambda: "later" in shards.registry.run_ctl("subscription", "list").stdout, MOVE_SECONDS, "it is back")
-
-
-@case("restored clusters: the first subscription of a lost group that is created again has the group's earlier start")
-def _(context):
-    def create(shards):
-        shards.ctl("group", "create", "g", "--from", "latest")
-
-    shards, sent = with_backlog_of_lost_group(context, create)
-
-    create(shards)
-    shards.ctl("subscription", "create", "g", "t")
-
-    start_and_expect_backlog(shards, sent)
-
-
-def declared_again_without_a(context, loses_topic=False):
+def declared_again_without_a(context):
     """Shard a is stopped, and knows an earlier start than b, which has taken messages in between."""
-    shards = Shards(context, "a", "b", offset_flags=[MERGING])
+    shards = Shards(context, "a", "b")
     knowing, other = shards.brokers["a"], shards.brokers["b"]
-    if not loses_topic:
-        shards.ctl("topic", "create", "t", "--shards", "a,b")
+    shards.ctl("topic", "create", "t", "--shards", "a,b")
+    shards.ctl("group", "create", "g")
     context.fulmar("backup", "--data", shards.offset.data, "--to", "copy")
     other.stop()
-    if loses_topic:
-        shards.ctl("topic", "create", "t", "--shards", "a")
     declare(shards)
     knowing.ctl("group", "describe", "g")
     knowing.stop()
@@ -415,9 +210,6 @@ def declared_again_without_a(context, loses_topic=False):
     shards.offset.start()
     other.start()
     give_up(shards, "a")
-    if loses_topic:
-        create = ("topic", "create", "t", "--shards", "b")
-        until(lambda: shards.registry.run_ctl(*create).returncode == 0, MOVE_SECONDS, "the topic is created again")
     sent = send(shards, "m")
     declare(shards)
     other.ctl("group", "describe", "g")
@@ -498,15 +290,6 @@ def _(context):
     shards.brokers["a"].stop()
     shards.ctl("subscription", "delete", "g", "t", "--force")
     shards.ctl("subscription", "create", "g", "t")
-
-    shards.brokers["a"].start()
-
-    expect(shards, sent)
-
-
-@case("restored clusters: the earlier start of a lost subscription counts for both ids of its topic")
-def _(context):
-    shards, sent = declared_again_without_a(context, loses_topic=True)
 
     shards.brokers["a"].start()
 

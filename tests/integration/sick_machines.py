@@ -9,7 +9,7 @@ import time
 
 from changing_members import SECONDS, with_tls
 from harness import SMALL_SEGMENTS, Server, case, check, free_address, port_of, same, until
-from released_programs import released_folder
+from released_programs import last_release
 from sick_cluster import Load, SickCluster
 
 
@@ -68,7 +68,7 @@ def _(context):
     older=True,
 )
 def _(context):
-    cluster = SickCluster(context, flags=["--offset.first_format_version=4"], older=released_folder("98815aa8"))
+    cluster = SickCluster(context, flags=["--offset.first_format_version=4"], older=last_release())
     with Load(body_bytes=200) as load:
         usual = load.usual_rate()
         time.sleep(8)  # By now, it would have blamed its network for the echoes that they refuse.

@@ -1,17 +1,10 @@
-"""fulmar.stream.v1 in a cluster where some servers are older than this API."""
+"""fulmar.stream.v1 in a cluster where some servers run the last release."""
 
-from harness import NO_SECOND_PORT, case, same, until
-from promise_table.stream_wire import OK, UNAVAILABLE, UNIMPLEMENTED
-from released_programs import released_folder
+from harness import case, same, until
+from promise_table.stream_wire import OK, UNAVAILABLE
+from released_programs import last_release
 from replicas import Cluster
-from streams import Consumer, batch, publish, store
-
-WITHOUT_STREAMS = "f34cc78"
-
-
-def older_program():
-    folder = released_folder(WITHOUT_STREAMS)
-    return ["env", *(f"--unset={name}" for name in NO_SECOND_PORT), f"{folder}/fulmar"]
+from streams import Consumer, batch, store
 
 
 class MixedCluster(Cluster):
@@ -22,7 +15,7 @@ class MixedCluster(Cluster):
     def server(self, role, address, *flags):
         server = super().server(role, address, *flags)
         if role == "offset" or (role == "broker" and address == self.addresses[self.OLD]):
-            command = [*older_program(), *server.command()[1:]]
+            command = [last_release() / "fulmar", *server.command()[1:]]
             server.command = lambda: command
         return server
 
@@ -34,13 +27,13 @@ class MixedCluster(Cluster):
         def is_called():
             probe = Consumer(self.registry, window=0)
             probe.finish()
-            return probe.end.status == (UNIMPLEMENTED if place == self.OLD else OK)
+            return probe.end.status == OK
 
         until(leads, 60, f"broker {place} leads")
         until(is_called, 60, "the registry has heard of the new leader")
 
 
-@case(f"streams: a leader of {WITHOUT_STREAMS} refuses them, and delivers exactly what they left open", older=True)
+@case("streams: a leader of 0.4.0 delivers exactly what they left open", older=True)
 def _(context):
     cluster = MixedCluster(context)
     registry = cluster.registry
@@ -59,8 +52,6 @@ def _(context):
     cluster.let_lead(cluster.OLD)
 
     same(holder.await_end().status, UNAVAILABLE)
-    same(publish(registry, batch(["refused"]))[1][:2], (UNIMPLEMENTED, 0))
-    same(Consumer(registry).await_end()[:2], (UNIMPLEMENTED, 0))
     bodies = []
 
     def has_both():

@@ -136,19 +136,6 @@ def _(context):
     check("has no subscription" in first.ctl("subscription", "update", "other", "t", "--tag", "a", status=NOT_FOUND))
 
 
-@case("subscriptions: filters cannot be set before an upgrade is final", gate=True)
-def _(context):
-    server = context.server("--offset.first_format_version=2")
-    topic_with(server, 0)
-    server.ctl("group", "create", "g")
-    server.ctl("subscription", "create", "g", "t")
-
-    check("cluster finalize" in server.ctl("subscription", "update", "g", "t", "--tag", "a", status=CONFLICT))
-
-    server.ctl("cluster", "finalize")
-    server.ctl("subscription", "update", "g", "t", "--tag", "a")
-
-
 @case("subscriptions: a look through a gateway leaves the backlog of a group without consumers", gate=True)
 def _(context):
     shards = Shards(context, "a", "b")

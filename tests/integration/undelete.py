@@ -10,7 +10,7 @@ from classic_consumer import Consumer, Member
 from classic_group_changes import sent_to
 from classic_groups import fill, topic_with
 from confirmed_drains import accept_loss, await_well, drain_says
-from harness import MERGING, case, check, same, until
+from harness import case, check, same, until
 from lost_data import await_trouble
 from lost_drains import give_up, lose_offset_data
 from missed_changes import CutOff
@@ -355,17 +355,3 @@ def _(context):
     gets(shards, "t", "g", "new")
     shards.ctl("topic", "undelete", "t", "--as", "old")
     gets(shards, "old", "g", "open")
-
-
-@case("undelete: a cluster that is not finalised deletes at once, and says so")
-def _(context):
-    server = context.server(MERGING)
-    half_read(server)
-    server.ctl("topic", "delete", "t", "--force", "--purge")
-    check("finalize" in server.ctl("topic", "undelete", "t", status=NOT_FOUND), "the error names the reason")
-
-    server.ctl("cluster", "finalize")
-    half_read(server)
-    server.ctl("group", "delete", "g", "--force")
-    server.ctl("group", "undelete", "g")
-    gets(server, "t", "g", "open")

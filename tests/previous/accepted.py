@@ -7,7 +7,11 @@ import tomllib
 
 from report import Record
 
-REASONS = {"corrected": "it expects a wrong result", "generated": "it compares generated text"}
+REASONS = {
+    "corrected": "it expects a wrong result",
+    "generated": "it compares generated text",
+    "retired": "it needs what only served still older releases",
+}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -15,6 +19,7 @@ class Accepted:
     failure: str  # an expression for what the case says when it fails for this reason
     why: str
     sometimes: bool  # whether the case meets the wrong result depends on its timing
+    words: tuple[str, ...]  # the results that count as that failure
 
 
 @dataclasses.dataclass(frozen=True)
@@ -28,7 +33,7 @@ class Release:
             return record
         if record.word == "PASS" and not accepted.sometimes:
             return dataclasses.replace(record, word="FAIL", text="it passes, so remove it from release.toml")
-        if record.word == "FAIL" and re.search(accepted.failure, record.text):
+        if record.word in accepted.words and re.search(accepted.failure, record.text):
             return dataclasses.replace(record, word="PASS", text=accepted.why, expected_failure=True)
         return record
 
@@ -37,8 +42,14 @@ def read(path: pathlib.Path) -> Release:
     file, accepted = tomllib.loads(path.read_text(encoding="utf-8")), {}
     for entry in file.get("accepted", []):
         sometimes = entry.pop("sometimes", False)
-        reasons = [key for key in REASONS if set(entry) == {"case", "failure", key} and all(entry.values())]
-        if not reasons:
-            raise SystemExit(f"{path.name}: {entry} needs exactly `case`, `failure`, and `corrected` or `generated`")
-        accepted[entry["case"]] = Accepted(entry["failure"], f"{REASONS[reasons[0]]}: {entry[reasons[0]]}", sometimes)
+        names = [entry.pop("case")] if "case" in entry else entry.pop("cases", [])
+        reason = next((key for key in REASONS if set(entry) == {"failure", key} and all(entry.values())), None)
+        if not (names and reason):
+            raise SystemExit(
+                f"{path.name}: {entry} needs exactly `case` or `cases`, `failure`, and one of {[*REASONS]}"
+            )
+        words = ("FAIL", "SKIP") if reason == "retired" else ("FAIL",)  # A case without its older program skips itself.
+        accepted |= dict.fromkeys(
+            names, Accepted(entry["failure"], f"{REASONS[reason]}: {entry[reason]}", sometimes, words)
+        )
     return Release(file["commit"], accepted, file.get("alone", []))

@@ -220,4 +220,3 @@ class MixedTeam(ClassicTeam):
 
 
 KINDS = [PullTeam, PopTeam, BroadcastTeam, SelectorTeam, MixedTeam]
-REMEMBERED = [BroadcastTeam, SelectorTeam]  # their topics protect them only after an upgrade is finalised

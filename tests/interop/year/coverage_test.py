@@ -48,7 +48,6 @@ EMERGENCIES = {
     "A wrong clock": "def set_clock_ahead",
     "Rebuild an index": "def rebuild_index",
     "Mistakes": None,  # a server with a wrong configuration never joins
-    "A topic with two ids": None,  # it needs the programs of 0.2.0
 }
 
 

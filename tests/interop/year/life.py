@@ -31,7 +31,7 @@ from .team import Interrupted, Team
 LANGUAGES = ["java", "go", "cpp", "java-classic", "go-classic"]
 MODES = ["standalone", "standalone", "gateway", "gateway", "gateway", "split", "split", "replicas"]
 PEERS = 0.3  # the share of the years that have three peers instead
-PREVIOUS_FORMAT = 2
+PREVIOUS_FORMAT = 4
 BEGINNING = threading.Lock()  # years begin one at a time, or a new JVM would not get enough processor time
 
 
@@ -44,7 +44,7 @@ def deal(chance, long, is_final, cures):
     return {language: [steps.begin, *deck[place :: len(LANGUAGES)]] for place, language in enumerate(LANGUAGES)}
 
 
-def draw_guests(site, languages, seed, takes_all, is_final):
+def draw_guests(site, languages, seed, takes_all):
     """The teams with other kinds of clients, as far as their language takes part and the programs are new enough.
 
     A short year has the channels, one team of workers, and one of the rest.
@@ -55,7 +55,7 @@ def draw_guests(site, languages, seed, takes_all, is_final):
 
     guests = []
     language = random.Random(f"{seed}/language of channels").choice(channel_team.LANGUAGES)
-    if is_final and language in languages and "channel" in site.run("--help").stdout:
+    if language in languages and "channel" in site.run("--help").stdout:
         guests.append(channel_team.ChannelTeam(site, language, seed))
     if "cpp" in languages and "--exec" in site.run("receive", "--help").stdout:
         site.http_addresses = list(site.cluster.listen_for_http())
@@ -64,7 +64,6 @@ def draw_guests(site, languages, seed, takes_all, is_final):
     others = (
         [*classic_teams.KINDS, held_team.HeldTeam, simple_team.SimpleTeam, cache_team.CacheTeam] if has_java else []
     )
-    others = [kind for kind in others if is_final or kind not in classic_teams.REMEMBERED]
     return guests + [kind(site, seed) for kind in some(others, "guest")]
 
 
@@ -145,9 +144,9 @@ def live(seed, options, languages, pool, folder, clusters, has_own_world):
     # Go's gRPC consumer needs almost half a minute to stop, so most supervisors do not wait for it.
     is_patient = options.long and random.Random(f"{seed}/supervisor").random() < 0.25
     site = Site(cluster, pool, grace_seconds=60 if is_patient else 2)
-    can_undelete = is_final and "undelete" in site.run("topic", "--help").stdout
+    can_undelete = "undelete" in site.run("topic", "--help").stdout
     dealt = deal(chance, options.long, is_final, remedies.STEPS * can_undelete)
-    guests = draw_guests(site, languages, seed, options.long or options.team, is_final)
+    guests = draw_guests(site, languages, seed, options.long or options.team)
     dealt |= {team.name: team.draw_steps(options.long) for team in guests}
     hosts = [Team(site, language, seed) for language in languages]
     plans = holidays.deal(hosts, guests, options.long, random.Random(f"{seed}/holidays"))

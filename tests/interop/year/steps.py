@@ -12,7 +12,6 @@ from .traffic import TAGS
 
 FILTER_SECONDS = 120  # a filter counts for so long after its last member has left
 NO_SUCH_COMMAND = 2  # an exit code of an older fulmarctl
-CANNOT_YET = (NO_SUCH_COMMAND, 4)  # the other one is that of a cluster that is not finalised
 
 
 def create_topics(team):
@@ -128,7 +127,7 @@ def drop_tag(team, topic=None, ends_filter=True):
         filters = ["--tag", expression(team.reads[topic])] if team.declares_tags else ["--from-members"]
         done = team.site.run("subscription", "update", team.group, topic, *filters)
         team.note(f"ends the old filter with {filters}: exit {done.returncode}")
-        check(done.returncode in (0, *CANNOT_YET), f"fulmarctl subscription update: {done.stderr}")
+        check(done.returncode in (0, NO_SUCH_COMMAND), f"fulmarctl subscription update: {done.stderr}")
 
 
 def drop_tag_and_wait(team):
