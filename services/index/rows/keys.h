@@ -49,7 +49,7 @@
 //   offset service only:
 //   'k' shard                                                 stored: term i64 (the claim)
 //   'n'                                                       stored: next topic id u32 | last definition version u64
-//   'x' version u64                                           stored: a deletion (offset/records.h)
+//   'x' version u64                                           stored: a deletion (offset/state/records.h)
 //   'P' shard 0 group 0 topic_id u32 | queue u32 | instance | changes   stored: QueueProgress. instance: the client of a broadcast group, else
 //                                                             nothing. changes: 0 | its sequence u64, of a copy that says only what changed
 //   'L' group 0 key                                           stored: an entry of the ledger (offset/ledger_records.h)

@@ -36,7 +36,7 @@ enum class RecordType : uint8_t {
   kSighting = 21,     // format version 4, in both kinds of logs: what this one has last seen of another (index/sighting.h)
   kDrains = 22,       // format version 4, in both kinds of logs: which shards are drained (index/drains.h)
 
-  // The offset service's log (offset/records.h).
+  // The offset service's log (offset/state/records.h).
   kTopicDefinition = 64,
   kTopicDefinitionDeleted = 65,
   kGroupDefinition = 66,
