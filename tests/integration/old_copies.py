@@ -94,10 +94,10 @@ def _(context):
     check_copy_beside_original(context, check_is_no_successor)
 
 
-# While the original leads, the registries refuse the copy, so the status lists no service for it.
+# While the original leads, the registries refuse the copy, so the status never lists it.
 @case("an old copy of a member is refused as a successor because it has the same id")
 @known_limit(
-    "A copy of a replica is no successor",
+    "The status lists a copy of a replica only at times",
     r"(?s)node replace .*: exit 3, wanted 2: .*(no process of this cluster answers|has no successor) at 127\.0\.0\.8",
 )
 def _(context):
