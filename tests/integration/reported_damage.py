@@ -1,30 +1,32 @@
 """A backup or an upload that meets damage has the server repair it. A bucket says why it cannot fence."""
 
 from changing_members import SECONDS, Machines, Peer
-from flipped_bits import SMALL, Messages, repairs, scrubs
+from flipped_bits import SMALL, Messages, close_offset_segment, repairs, scrubs
 from harness import Context, case, check, same, until
 from s3_servers import storage
 from storage import flip, segments
 from tier import await_uploaded, fill, tiered
 
 
-@case("reported damage: a backup that meets some has its running server repair it, and then succeeds", gate=True)
+@case("reported damage: a backup that meets some has its running server repair it, and then succeeds")
 def _(context: Context) -> None:
     cluster = Machines(context, *SMALL, *scrubs("0s"), form=Peer)
     server = cluster.all[0].server
     Messages(cluster.registry)
+    close_offset_segment(cluster.registry)
     cluster.await_well()
-    backup = ("backup", "--data", server.data, "--to", context.dir / "backup")
 
-    for part, byte in (("broker", 500_000), ("offset", 4200)):
+    for part in ("broker", "offset"):
+        backup = ("backup", "--data", server.data, "--to", context.dir / f"backup-{part}")
+        until(lambda p=part: len(segments(server, p)) > 1, SECONDS, "this replica has closed a segment")
         path = segments(server, part)[0]
-        before = path.read_bytes()[: byte + 1]
-        flip(path, byte)
+        before = path.read_bytes()
+        flip(path, 500_000)
 
         refusal = context.fulmar(*backup, status=1)
 
         check(f"{path} is damaged" in refusal and "repeat the backup" in refusal, refusal)
-        until(lambda p=path, b=before: p.read_bytes().startswith(b), SECONDS, f"{path} has its bytes again")
+        until(lambda p=path, b=before: p.read_bytes() == b, SECONDS, f"{path} has its bytes again")
         context.fulmar(*backup)
 
 
