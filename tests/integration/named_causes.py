@@ -3,14 +3,17 @@
 import functools
 import json
 import shutil
+import signal
+import socketserver
 import subprocess
+import threading
 
 from changing_members import SECONDS, Machines, Peer
-from harness import Server, Skip, case, check, run_ctl, same, until
+from harness import ROOT, Server, Skip, case, check, run_ctl, same, until
 from released_programs import last_release
 from remote_machines import PROXY, run
 from shortages import HTTP2_GREETING, LimitedServer, await_trouble, crowd
-from sick_cluster import Load, SickCluster
+from sick_cluster import SickCluster
 
 DEGRADED, DOWN = 7, 8
 
@@ -58,23 +61,44 @@ def _(context):
     check(code == DOWN and ("shard_without_majority", None) in problems, "a true loss is hidden:", problems)
 
 
-@case("named causes: a follower or a leader whose disk is frozen is named with that", sanitized=False)
+def peer_with_slow_syncs(context, number):
+    """Its syncs take the time that the file `slow-NUMBER` says, as in failing_sync.cc."""
+    environment = {
+        "LD_PRELOAD": str(ROOT / "build/release/bin/libfulmar_failing_sync.so"),
+        "FULMAR_SLOW_SYNC": str(context.dir / f"slow-{number}"),
+        "FULMAR_FAILING_SYNC_DIR": str(context.dir),
+    }
+    return Peer(number, functools.partial(Server, environment=environment))
+
+
+def check_frozen_disk_is_named(context, number):
+    """The first peer leads."""
+    cluster = Machines(context, form=functools.partial(peer_with_slow_syncs, context))
+    cluster.lead_with(cluster.all[0])
+    frozen = cluster.all[number - 1]
+
+    context.write(f"slow-{number}", "600000 600000")
+
+    def status_of_stall():
+        cluster.registry.run_ctl("send", "t", "m")
+        said = cluster.registry.run_ctl("cluster", "status").stdout
+        return f"of shard-0 at {frozen.address} does not serve" in said and said
+
+    said = until(status_of_stall, SECONDS, "the replica is left behind")
+    check(f"of shard-0 at {frozen.address} is slow: a write takes up to" in said, said)
+    check("start it empty" not in said, said)
+    until(lambda: cluster.registry.run_ctl("send", "t", "m").returncode == 0, SECONDS, "the others take sends")
+    frozen.server.stop(signal.SIGKILL)
+
+
+@case("named causes: a follower whose disk is frozen is named with that", sanitized=False)
 def _(context):
-    cluster = SickCluster(context)
-    with Load(body_bytes=200) as load:
-        until(lambda: load.received, SECONDS, "messages flow")
-        for frozen in (cluster.peers[1], cluster.first):
-            frozen.slow_down(20_000, 20_000)
+    check_frozen_disk_is_named(context, 2)
 
-            def status_of_stall(frozen=frozen):
-                said = cluster.last.run_ctl("cluster", "status").stdout
-                return f"of shard-0 at {frozen.listen} does not serve" in said and said
 
-            said = until(status_of_stall, SECONDS, "the replica is left behind")
-            check(f"of shard-0 at {frozen.listen} is slow: a write takes up to" in said, said)
-            check("start it empty" not in said, said)
-            frozen.mend()
-            cluster.await_well()
+@case("named causes: a leader whose disk is frozen is named with that", sanitized=False)
+def _(context):
+    check_frozen_disk_is_named(context, 1)
 
 
 def issue_certificate(context, peer, days):
@@ -157,6 +181,17 @@ def _(context):
 
     check(said.returncode == 1 and "admits no more clients" in said.stdout, said.stdout)
     check("broker is missing" not in said.stdout and "that the server is running" not in said.stdout, said.stdout)
+
+
+@case("named causes: the doctor does not ask whether a server runs that closes connections, as an overrun one does")
+def _(context):
+    closing = context.stack.enter_context(socketserver.TCPServer(("127.0.0.1", 0), socketserver.BaseRequestHandler))
+    threading.Thread(target=closing.serve_forever, args=[0.05], daemon=True).start()
+    context.stack.callback(closing.shutdown)
+
+    for tls in ((), ("--tls",)):
+        said = run_ctl(context.bin, f"127.0.0.1:{closing.server_address[1]}", *tls, "doctor").stdout
+        check("too many connections" in said and "that the server is running" not in said, said)
 
 
 @case("named causes: the doctor accepts the classic address of a proxy on each client's machine", sanitized=False)

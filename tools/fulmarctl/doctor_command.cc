@@ -108,6 +108,11 @@ Greeting GreetOtherwise(const Session& session, const std::string& address) {
   return Greet(other, address);
 }
 
+bool WasHungUpOn(const grpc::Status& status) {
+  const auto is_said = [&status](const char* words) { return absl::StrContains(status.error_message(), words); };
+  return is_said("Socket closed") || is_said("Connection reset") || is_said("Broken pipe") || is_said("Handshake read failed");
+}
+
 // Whether calls get there at all; adds what it found.
 bool Reached(Session& session, const std::string& address, const std::string& who, Findings& findings) {
   const auto [status, serves, certificate_ends, certificate_lacks_host] = Greet(session, address);
@@ -130,6 +135,9 @@ bool Reached(Session& session, const std::string& address, const std::string& wh
     advice = !tls ? "the server accepts only TLS: use --tls here, and switch on TLS in your clients"
              : session.options().skip_verify ? "the server accepts only plaintext: omit --tls, and switch off TLS in your clients"
                                              : "the server's certificate cannot be verified: name the authority that issued it with --ca, and in your clients too";
+  } else if (WasHungUpOn(status)) {
+    advice = "something listens there, but closes the connection at once. A server does that while it has far too many connections, which its /healthz says. "
+             "So do a proxy without a server, and a server that wants other settings of TLS";
   }
   findings.Add({Verdict::kBad, absl::StrCat(who, " ", address, " does not answer: ", status.error_message()), advice});
   return false;
