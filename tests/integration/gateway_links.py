@@ -9,7 +9,6 @@ from shards import Shards
 from streams import batch, publish, store
 
 
-
 def check_round_trip(registry, body):
     registry.ctl("send", "t", body)
     same(

@@ -13,8 +13,18 @@ from changing_members import SECONDS, Machines, Peer
 from harness import ROOT, SMALL_SEGMENTS, Server, case, check, free_address, same, until
 from lost_drains import await_marks, shards_of_new_topics
 from promises import OLDEST_RUNNING_FORMAT, RELEASED
-from released import KEEP, MIGRATE, bodies, check_everything, unpack
-from released_clusters import KEEP_MESSAGES, OldShards, bucket_in, check_shards, check_two_ids, finalize, restore
+from released import KEEP, MIGRATE, check_everything, take, unpack
+from released_clusters import (
+    KEEP_MESSAGES,
+    WITH_SHARDS,
+    OldShards,
+    bucket_in,
+    check_shards,
+    check_two_ids,
+    finalize,
+    numbered,
+    restore,
+)
 from released_programs import last_release
 from small_disks import ServerOnDisk, small_disk
 from tier import FLAGS
@@ -60,10 +70,10 @@ class OldPeers(Machines):
 
     def check_whole(self, group="g-new"):
         self.await_well()
-        same(len(set(bodies(self.registry.receive("t-peers", group, 10, wait="20s")))), 10, "all messages")
+        same(len(set(take(self.registry, "t-peers", group, 10))), 10, "all messages")
 
     def check_rest(self):
-        rest = bodies(self.registry.receive("t-peers", "g-peers", 6, wait="20s"))
+        rest = take(self.registry, "t-peers", "g-peers", 6)
         same((len(rest), self.registry.json("group", "describe", "g-peers")["lag"]), (6, 0), "the rest of the group")
 
 
@@ -93,7 +103,7 @@ def peers_refuse_and_migrate(format_version, context):
 
 @case("migration: separate services refuse old data, name both ways, and change no byte", gate=True)
 def _(context):
-    for commit in ("f34cc78", "af129d0", "3762089", "b80f9d7"):
+    for commit in WITH_SHARDS:
         folder = unpack(context, f"{commit}-shards")
         before = contents(folder)
         broker_flags = ("--broker.shard=a", f"--broker.offset_endpoints={free_address()}")
@@ -117,8 +127,11 @@ def _(context):
 
     check_names_both_ways(until(says, SECONDS, "the status says why nobody serves"), 3)
     check(servers[0].run_ctl("--timeout=2s", "send", "t-peers", "refused").returncode != 0, "it takes a message")
-    unhealthy = [context.run_fulmar("health", "--listen", server.listen) for server in servers]
-    check(any(MIGRATE in done.stdout + done.stderr for done in unhealthy), unhealthy)
+    for server in servers:
+        server._serving()  # That finds the port of its metrics.
+    check_names_both_ways(
+        "".join(text for status, text in (one.http("/healthz") for one in servers) if status != 200), 3
+    )
     for server in servers:
         server.stop()
     for server in peers.launch():
@@ -137,7 +150,7 @@ def _(context):
 
     first.kill()
     until(lambda: cluster.registry.run_ctl("send", "t", "new").returncode == 0, SECONDS, "the others go on")
-    same(len(set(bodies(cluster.registry.receive("t-normal", "g-new", 40, wait="20s")))), 40, "all messages")
+    same(len(set(take(cluster.registry, "t-normal", "g-new", 40))), 40, "all messages")
 
 
 @case("migration: the settings for old formats are refused by name, and those of 0.4.0 are taken", gate=True)
@@ -199,6 +212,25 @@ def _(context):
     finalize(shards.registry)
 
 
+@case("migration: separate services that 0.4.0 has run without finalising need --migrate, and take it", older=True)
+def _(context):
+    new, context.bin = context.bin, last_release()
+    shards = OldShards(context, unpack(context, "3762089-shards")).start("a", "c")
+    shards.expect_only(numbered("new"), "again", "g")
+    servers = [*shards.brokers.values(), shards.offset, shards.registry]
+    for server in servers:
+        server.stop()
+
+    context.bin, shards.flags = new, [MIGRATE]
+    for server in reversed(servers):
+        if server is not shards.registry:
+            check_refuses(server.launch(), 2)
+            server.flags.append(MIGRATE)
+        server.start()
+
+    check_shards(shards.start("b"))
+
+
 def meets_fault(server, fault, write, has_migrated):
     """Runs the server with the fault at that write, ends it, and says whether it has got so far."""
     usual, library = server.environment, ROOT / "build/release/bin/libfulmar_failing_writes.so"
@@ -236,8 +268,8 @@ def single_server(commit, context, fails):
 
 def check_after_fault(server):
     same(server.cluster()["formatVersion"], OLDEST_RUNNING_FORMAT)
-    same(len(set(bodies(server.receive("t-normal", "g-new", 40)))), 40, "all messages")
-    same(len(set(bodies(server.receive("t-fifo", "g-fifo", 16)))), 16, "the rest of a group")
+    same(len(set(take(server, "t-normal", "g-new", 40))), 40, "all messages")
+    same(len(set(take(server, "t-fifo", "g-fifo", 16))), 16, "the rest of a group")
     until(lambda: "g-normal" in server.ctl("subscription", "list"), SECONDS, "the subscription of the old progress")
     same(server.json("group", "describe", "g-normal")["lag"], 30, "the lag")
 

@@ -31,14 +31,26 @@ def bodies(messages):
     return [message["body"] for message in messages]
 
 
+def take(server, topic, group, count):
+    """The bodies of so many messages, each acknowledged. Unlike `Server.receive`, it does not wait for further ones."""
+    got = []
+    while len(got) < count:
+        more = server.json(
+            "receive", topic, "--group", group, "--max", min(32, count - len(got)), "--ack", "--wait=30s"
+        )
+        check(more, f"only {got} of {count} came")
+        got += bodies(more)
+    return got
+
+
 def check_notes(server):
     same(bodies(server.receive("t-notes", "g-reset", 4)), [f"note {n}" for n in range(7, 11)])
     same(len(server.lines("dlq", "list", "g-orphan")), 1, "dead letters of a deleted topic")
     same(server.json("group", "describe", "g-again")["lag"], 1, "the dead letter that was given back")
-    first, second = server.lines("dlq", "list", "g-again")
-    same(bodies(server.receive(first["originTopic"], "g-again", 1)), [first["body"]])
+    [origin] = {letter["originTopic"] for letter in server.lines("dlq", "list", "g-again")}
+    same(take(server, origin, "g-again", 1), ["note 1"])
     server.ctl("dlq", "retry", "g-again")
-    same(bodies(server.receive(second["originTopic"], "g-again", 1)), [second["body"]], "the other dead letter")
+    same(take(server, origin, "g-again", 1), ["note 2"], "the other dead letter")
     same(server.json("group", "describe", "g-again")["lag"], 0)
 
 

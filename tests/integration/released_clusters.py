@@ -2,19 +2,19 @@
 
 import base64
 import functools
-import itertools
 import json
 import shutil
 import signal
 import time
 
 from checked_queues import MessageGroups, Messages
+from classic_client import Client
 from confirmed_drains import await_well, drain, expect, troubles
 from harness import case, check, free_address, same, until
-from kept_messages import QUICK, outlive_retention
+from kept_messages import LARGE, QUICK, outlive_retention
 from lost_drains import await_marks, shards_of_new_topics
 from promises import NEWEST_FORMAT, OLDEST_RUNNING_FORMAT
-from released import KEEP, MIGRATE, bodies, unpack
+from released import KEEP, MIGRATE, take, unpack
 from replicas import FILL_SECONDS, Cluster
 from reset_handles import ACCEPTED, settle
 from s3_imitations import Bucket
@@ -23,7 +23,8 @@ from tier import FLAGS, await_moved, check_whole, fill
 from wrong_clocks import Clock
 
 LARGE_BODIES = [f"{number:>7} ".encode() * 5000 for number in range(120)]
-WITH_BUCKETS = ["f34cc78", "af129d0", "3762089", "b80f9d7"]
+WITH_SHARDS = ["f34cc78", "af129d0", "3762089"]
+WITH_BUCKETS = [*WITH_SHARDS, "b80f9d7"]
 KEEP_MESSAGES = KEEP[0]
 
 
@@ -78,7 +79,7 @@ class OldShards(Shards):
     def expect_only(self, wanted, topic, group):
         """The group gets these messages, and no others."""
         until(lambda: self.registry.run_ctl("topic", "describe", topic).returncode == 0, MOVE_SECONDS, topic)
-        same(set(bodies(self.receive(topic, group, len(wanted), wait="20s"))), wanted, f"{topic} for {group}")
+        same(set(take(self.registry, topic, group, len(wanted))), wanted, f"{topic} for {group}")
         same(self.json("receive", topic, "--group", group, "--wait", "1s"), [], f"more of {topic} for {group}")
 
 
@@ -174,13 +175,18 @@ def shard_returns_late(commit, from_backup, context):
     check_shards(shards.start("b"))
 
 
-def drain_survives(commit, source, context):
-    folder = unpack(context, f"{commit}-shards")
+def drain_survives(source, context):
+    folder = unpack(context, "3762089-shards")
     (folder / "b/drained-shards").unlink()
     marks = folder / "a/drained-shards"
     marks.write_text(f"damaged\n{marks.read_text()}")
     if source != "data":
-        restore(context, folder, "a", (folder / "a").rename(folder / "copy") if source == "snapshot" else folder / "backup/a")
+        restore(
+            context,
+            folder,
+            "a",
+            (folder / "a").rename(folder / "copy") if source == "snapshot" else folder / "backup/a",
+        )
     restore(context, folder, "offset", folder / "before-drain/offset")
     shards = OldShards(context, folder, MIGRATE).start("a", "b")
     same(shards_of_new_topics(shards, "first"), {"a", "b"}, "the shards of new topics")
@@ -232,6 +238,7 @@ def _(context):
     shards.start("a", flags=[*FLAGS, *QUICK, "--broker.retention.keep_unconsumed=1s"])
     until(lambda: shards.names("topic", "deleted") == {"t"}, MOVE_SECONDS, "the earlier topic is set aside")
 
+    Client(shards.brokers["a"]).store("filler", [LARGE] * 30)  # That closes the segment of the old messages.
     outlive_retention(shards.brokers["a"])
 
     shards.start("b")
@@ -252,7 +259,7 @@ def _(context):
     until(lambda: shards.names("group", "list") == {"g-busy", "g-quiet"}, MOVE_SECONDS, "the groups in use are back")
     until(lambda: shards.names("topic", "deleted") == {"used", "delayed"}, MOVE_SECONDS, "two topics are set aside")
 
-    shards.expect_only(numbered("new"), "busy", "g-busy")
+    expect(shards, numbered("new"), "busy", "g-busy")
     until(lambda: "g-quiet" in shards.ctl("subscription", "list"), MOVE_SECONDS, "the other subscription is back")
     same(shards.names("topic", "list"), {"busy", "quiet"}, "topics")
     for topic in ("used", "delayed"):
@@ -278,7 +285,7 @@ class OldReplicas(Cluster):
 def replicas_migrate(commit, context):
     cluster = OldReplicas(context, unpack(context, f"{commit}-replicas"))
     late = {f"late-{number}" for number in range(6)}
-    same(set(bodies(cluster.registry.receive("t-peers", "g-peers", 6, wait="20s"))), late, "the rest of the group")
+    same(set(take(cluster.registry, "t-peers", "g-peers", 6)), late, "the rest of the group")
 
     def versions():
         return [one["formatVersion"] for one in cluster.registry.cluster()["services"] if one["log"]]
@@ -289,7 +296,7 @@ def replicas_migrate(commit, context):
         broker.flags.remove(MIGRATE)
         broker.start()
         cluster.lead_with(place)
-        same(len(set(bodies(cluster.registry.receive("t-peers", f"g{place}", 10, wait="20s")))), 10, "all messages")
+        same(len(set(take(cluster.registry, "t-peers", f"g{place}", 10))), 10, "all messages")
     finalize(cluster.registry)
 
 
@@ -330,12 +337,13 @@ for commit in WITH_BUCKETS:
     is_first = commit == WITH_BUCKETS[0]
     register(f"old buckets: the bucket and the backup of {commit} restore", bucket_is_restored, commit, gate=is_first)
     register(f"old buckets: a server of {commit} goes on with its bucket and its backup", bucket_is_continued, commit)
+for commit in WITH_SHARDS:
     register(f"old shards: those of {commit} migrate", shards_migrate, commit, gate=commit == "3762089")
     register(f"old shards: the backups of {commit} restore without --migrate", shards_are_restored, commit)
     register(f"old shards: one of {commit} returns late, and follows old deletions", shard_returns_late, commit, False)
     register(f"old shards: one of {commit} returns from an old backup", shard_returns_late, commit, True)
-for commit, source in itertools.product(("3762089", "b80f9d7"), ("data", "backup", "snapshot")):
-    register(f"old shards: a drain in the {source} of a broker of {commit} enters the logs", drain_survives, commit, source)
+for source in ("data", "backup", "snapshot"):
+    register(f"old shards: a drain in the {source} of a broker of 3762089 enters the logs", drain_survives, source)
 for commit in ("f34cc78", "3762089"):
     register(f"old replicas: those of {commit} migrate, and each leads without --migrate", replicas_migrate, commit)
 for source in ("data", "backups", "bucket"):
