@@ -79,6 +79,8 @@ void LookAtFormatVersions(const v1::GetClusterStatusResponse& status, std::vecto
                                                        {"version", absl::StrCat(version)}}));
   }
   if (all_know == UINT32_MAX || all_know <= version) return;
+  // These programs cannot finalise an old format, and the status says that it awaits its migration.
+  if (version < kOldestRunningFormat && all_know > kOldestRunningFormat) return;
   problems.push_back(
       MakeProblem("upgrade_not_finalized", {{"version", absl::StrCat(version)}, {"newest", absl::StrCat(all_know)}}));
 }

@@ -10,6 +10,7 @@ import threading
 
 from changing_members import SECONDS, Machines, Peer
 from harness import ROOT, Server, Skip, case, check, run_ctl, same, until
+from migration import old_peers
 from released_programs import last_release
 from remote_machines import PROXY, run
 from shortages import HTTP2_GREETING, LimitedServer, await_trouble, crowd
@@ -201,6 +202,24 @@ def _(context):
     findings = cluster.last.json("doctor", "t")["findings"]
 
     same([one["verdict"] for one in findings if f"classic clients are sent to {PROXY}" in one["what"]], ["ok"])
+
+
+@case("named causes: each log that awaits its migration is named once")
+def _(context):
+    peers = old_peers(context, 3)
+    for index in peers.folder.glob("*/*/index"):  # With an index, a server would not even start.
+        shutil.rmtree(index)
+
+    ask = peers.launch()[0].run_ctl
+
+    def waiting():
+        problems = json.loads(ask("--output", "json", "cluster", "status").stdout or "{}").get("troubles", ())
+        return sorted(one["arguments"]["log"] for one in problems if one["code"] == "awaits_migration")
+
+    until(lambda: waiting() == ["offset", "shard-0"], SECONDS, "the status names both logs")
+    code, problems = named_by(ask, "health")
+    check(code == DOWN and ("awaits_migration", None) in problems, problems)
+    check(("upgrade_not_finalized", None) not in problems, "it advises a command that is refused")
 
 
 class ReleasedServer(Server):
