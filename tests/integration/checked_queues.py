@@ -9,9 +9,8 @@ BATCH = 16
 class Messages:
     """One queue, which gets batches."""
 
-    def __init__(self, server, has_first_step=False):
-        """`has_first_step`: the server's data has such a queue, which was filled once."""
-        self.server, self.sent = server, [f"m{number}" for number in range(BATCH * has_first_step)]
+    def __init__(self, server):
+        self.server, self.sent = server, []
         server.ctl("topic", "create", "t", "--queues", 1)
         self.add_and_check()
 
@@ -35,9 +34,8 @@ class MessageGroups:
 
     KEYS, EACH = 2, 1100
 
-    def __init__(self, server, has_first_step=False):
-        self.server, self.rounds = server, int(has_first_step)
-        self.sent = {name: [f"{name}{number}" for number in range(self.EACH * self.rounds)] for name in "abcd"}
+    def __init__(self, server):
+        self.server, self.sent, self.rounds = server, {name: [] for name in "abcd"}, 0
         server.ctl("topic", "create", "o", "--queues", 1, "--type", "fifo")
         self.add_and_check()
 

@@ -41,8 +41,9 @@ bool Count(const char* call, const std::string& path) {
   static std::atomic<long> calls = 0;
   if (dir == nullptr || !std::string_view(path).starts_with(dir)) return false;
   const long number = ++calls;
-  if (number == killing || number == first_full) dprintf(STDERR_FILENO, "hit write: %s %s\n", call, path.c_str());
-  if (killing != 0 && number >= killing) kill(getpid(), SIGKILL);
+  const bool kills = killing != 0 && number >= killing;  // Another thread may overtake the one with that number.
+  if (kills || number == first_full) dprintf(STDERR_FILENO, "hit write: %s %s\n", call, path.c_str());
+  if (kills) kill(getpid(), SIGKILL);
   return first_full != 0 && number >= first_full;
 }
 

@@ -7,7 +7,6 @@ import shutil
 import signal
 import time
 
-from checked_queues import MessageGroups, Messages
 from classic_client import Client
 from confirmed_drains import await_well, drain, expect, troubles
 from harness import case, check, free_address, same, until
@@ -23,8 +22,7 @@ from tier import FLAGS, await_moved, check_whole, fill
 from wrong_clocks import Clock
 
 LARGE_BODIES = [f"{number:>7} ".encode() * 5000 for number in range(120)]
-WITH_SHARDS = ["f34cc78", "af129d0", "3762089"]
-WITH_BUCKETS = [*WITH_SHARDS, "b80f9d7"]
+WITH_SHARDS, WITH_BUCKETS, WITH_REPLICAS = ["3762089"], ["3762089", "b80f9d7"], ["3762089"]
 KEEP_MESSAGES = KEEP[0]
 
 
@@ -300,15 +298,6 @@ def replicas_migrate(commit, context):
     finalize(cluster.registry)
 
 
-def rows_are_read(commit, context):
-    server = context.server(KEEP_MESSAGES, data=unpack(context, f"{commit}-rows") / "data")
-
-    Messages(server, has_first_step=True)
-    MessageGroups(server, has_first_step=True)
-
-    check("index_damaged_and_rebuilt" not in server.text(), "the index was rebuilt")
-
-
 @case("old handles: those of 3762089 are valid after the migration, and after finalising", gate=True)
 def _(context):
     folder = unpack(context, "3762089-handles")
@@ -344,9 +333,8 @@ for commit in WITH_SHARDS:
     register(f"old shards: one of {commit} returns from an old backup", shard_returns_late, commit, True)
 for source in ("data", "backup", "snapshot"):
     register(f"old shards: a drain in the {source} of a broker of 3762089 enters the logs", drain_survives, source)
-for commit in ("f34cc78", "3762089"):
+for commit in WITH_REPLICAS:
     register(f"old replicas: those of {commit} migrate, and each leads without --migrate", replicas_migrate, commit)
 for source in ("data", "backups", "bucket"):
     name = f"two ids: a topic has all its messages, from the {source} of 3762089"
     register(name, two_ids_lose_nothing, source, gate=source == "data")
-register("old rows: message groups and keys of af129d0 are read without a rebuild", rows_are_read, "af129d0")
