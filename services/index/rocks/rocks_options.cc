@@ -2,6 +2,8 @@
 
 #include <unistd.h>
 
+#include <cstdarg>
+#include <cstdio>
 #include <limits>
 #include <utility>
 
@@ -14,6 +16,7 @@
 #include "rocksdb/sst_file_manager.h"
 #include "rocksdb/table.h"
 #include "services/common/base/shortage.h"
+#include "services/common/monitoring/log.h"
 #include "services/index/rows/keys.h"
 #include "services/index/rocks/rocks_files.h"
 #include "services/index/rocks/rocks_look_ups.h"
@@ -52,6 +55,26 @@ class PoliteCompactions : public rocksdb::EventListener {
     thread_local bool lowered = false;
     if (!std::exchange(lowered, true)) (void)!nice(5);  // on Linux, of this thread only
   }
+};
+
+// Takes the place of RocksDB's file LOG, because version 7.8 aborts the process after a write to that file has failed.
+class OwnLog : public rocksdb::Logger {
+ public:
+  explicit OwnLog(std::string dir) : Logger(rocksdb::WARN_LEVEL), dir_(std::move(dir)) {}
+  void Logv(const char*, va_list) override {}  // Only the header, which lists all options, comes this way.
+  void Logv(rocksdb::InfoLogLevel level, const char* format, va_list arguments) override {
+    if (level < rocksdb::WARN_LEVEL || level == rocksdb::HEADER_LEVEL) return;
+    char text[512];
+    std::vsnprintf(text, sizeof text, format, arguments);
+    if (level == rocksdb::WARN_LEVEL) {
+      FULMAR_LOG(kDebug, "rocksdb_warning", {{"index", dir_}, {"text", std::string(text)}});
+    } else {
+      FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "rocksdb_error", {{"index", dir_}, {"text", std::string(text)}});
+    }
+  }
+
+ private:
+  const std::string dir_;
 };
 
 // The log's syncs wait behind whatever else the disk has been given. So it gets tables in small pieces, and loses them in small pieces: a file system
@@ -118,9 +141,7 @@ rocksdb::Options MakeRocksOptions(const RocksKvOptions& options) {
 
   rocks.stats_dump_period_sec = 0;
   rocks.stats_persist_period_sec = 0;
-  rocks.info_log_level = rocksdb::WARN_LEVEL;
-  rocks.max_log_file_size = 4 << 20;
-  rocks.keep_log_file_num = 2;
+  rocks.info_log = std::make_shared<OwnLog>(options.dir);
   return rocks;
 }
 
