@@ -35,9 +35,9 @@ def _(context: Context) -> None:
     with storage(context) as objects:
         cluster = Machines(context, *SMALL, *scrubs("0s"), form=Peer)
         machine = cluster.all[0]
-        cluster.registry.ctl("topic", "create", "t", "--queues", 1)
         cluster.lead_with(machine)
-        bodies = fill(cluster.registry, 80)
+        Messages(cluster.registry)
+        cluster.registry.ctl("send", "m", "the last message")
         cluster.await_well()
         same(machine.server.stop(), 0, "the exit code")
         flip(segments(machine.server)[0], 500_000)
@@ -48,7 +48,7 @@ def _(context: Context) -> None:
         cluster.await_well()
         cluster.lead_with(machine)
 
-        await_uploaded(objects, bodies[-1])
+        await_uploaded(objects, b"the last message")
         until(lambda: repairs(machine.server) == 1, SECONDS, "the repair is counted")
 
 
