@@ -37,9 +37,10 @@ bool Cluster::KnowsItsMembers(const std::vector<uint64_t>& log) {
   });
 }
 
-// The other cluster has the same ids and addresses. Sometimes it was recovered, so that its terms are far ahead.
+// The other cluster has the same ids, addresses and first format version. Sometimes it was recovered, so that its terms
+// are far ahead.
 Volume Cluster::ForeignFolderOf(uint64_t id) {
-  Cluster foreign(world_.random.Next(), /*pace=*/1, kNewestFormatVersion);
+  Cluster foreign(world_.random.Next(), /*pace=*/1, world_.first_format_version);
   foreign.Start();
   foreign.Run(absl::Seconds(5));
   Machine& machine = *foreign.world_.Find(id);
