@@ -96,6 +96,7 @@ void ShardImpl::OnLeader(Term term) {
   context_.term = term;
   context_.leads_since = context_.env.clock.Now();
   context_.imbalance = absl::OkStatus();
+  phase_.SetHealth(absl::OkStatus());  // The reason for the end of the last term no longer holds.
   context_.serials = Serials(context_.options.serials_from);
   migration_.Start();
 }
