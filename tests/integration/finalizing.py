@@ -5,7 +5,7 @@ import shutil
 from changing_members import Machines, Peer, Traffic
 from checked_queues import MessageGroups, Messages
 from harness import NOT_FINAL, SMALL_SEGMENTS, Server, case, check, same, until
-from promises import LAST_RELEASE, NEWEST_FORMAT, OLDEST_RUNNING_FORMAT
+from promises import NEWEST_FORMAT, OLDEST_RUNNING_FORMAT
 from released import KEEP, unpack
 from released_programs import last_release
 from replicas import FILL_SECONDS, Cluster
@@ -205,8 +205,8 @@ def _(context):
                 cluster.await_well(other)
                 cluster.lead_with(peer, other)
                 traffic.await_more()
-            versions = [one["version"] for one in cluster.status()["services"]]
-            same({LAST_RELEASE in version for version in versions}, {programs is old}, f"the versions {versions}")
+            known = {one["newestFormatVersion"] for one in cluster.status()["services"]}
+            same(known, {OLDEST_RUNNING_FORMAT if programs else NEWEST_FORMAT}, "the formats that the programs know")
         same(cluster.registry.json("cluster", "finalize"), {"formatVersion": NEWEST_FORMAT, "raised": True})
         traffic.await_more()
 

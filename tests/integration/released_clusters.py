@@ -134,7 +134,7 @@ def check_shards(shards):
     for topic in ("t", "moved"):
         shards.expect_only(numbered("late", "later"), topic, "g")
     shards.expect_only(numbered("early", "earlier", "late", "later"), "t", "newcomer")
-    until(lambda: "topic_deleted_here" in shards.brokers["b"].text(), MOVE_SECONDS, "b follows the deletions")
+    until(lambda: "topic_deleted_here" in shards.brokers["b"].log.read_text(), MOVE_SECONDS, "b follows the deletions")
     shards.expect_only(numbered("new"), "again", "newcomer")
     same(shards.names("topic", "list"), {"t", "moved", "again"}, "topics")
     same(shards.names("group", "list"), {"g", "newcomer"}, "groups")
