@@ -261,6 +261,7 @@ TEST_F(ClusterProblemsTest, ARegistryWithoutBrokersIsDownAndAnOffsetServiceAlone
   registry.mutable_services(0)->set_serving(true);
   offset.add_services()->set_role("offset");
   offset.mutable_services(0)->set_serving(true);
+  for (auto* const alone : {&registry, &offset}) alone->mutable_services(0)->set_presence(admin::v1::PRESENCE_ANSWERS);
 
   ASSERT_EQ(ProblemsOf(registry).size(), 1u);
   EXPECT_THAT(ProblemsOf(registry)[0].text, HasSubstr("no broker"));

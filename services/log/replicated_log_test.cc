@@ -75,6 +75,7 @@ TEST_F(ReplicatedLogTest, ASyncRecordIsAppliedBeforeItsAnswerAndCanBeRead) {
 
 TEST_F(ReplicatedLogTest, WhatWaitsTogetherBecomesOneEntryAndOneSync) {
   ASSERT_TRUE(node_->OpenAndLead().ok());
+  scheduler_.RunUntilIdle();  // The first leader of a log stores its roster.
   const uint64_t syncs = node_->Stats().syncs;
 
   std::vector<std::shared_ptr<Outcome>> outcomes;
@@ -168,6 +169,7 @@ TEST_F(ReplicatedLogTest, NothingButTheSegmentIsWrittenOrSyncedWhileTheTermLasts
 
 TEST_F(ReplicatedLogTest, AnAsyncRecordIsAnsweredAfterTheWriteAndAppliedOnlyWhenDurable) {
   ASSERT_TRUE(node_->OpenAndLead().ok());
+  scheduler_.RunUntilIdle();  // The first leader of a log stores its roster.
   const uint64_t syncs = node_->Stats().syncs;
 
   std::vector<std::shared_ptr<Outcome>> outcomes;

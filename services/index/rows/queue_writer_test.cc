@@ -129,8 +129,9 @@ class QueueRunsModelTest : public ::testing::Test {
   }
 
   void CompareAllEntries(QueueId queue) {
-    ASSERT_EQ(QueueIndex(runs_).Read(queue, 0, INT64_MAX, SIZE_MAX).value(),
-              QueueIndex(singles_).Read(queue, 0, INT64_MAX, SIZE_MAX).value());
+    constexpr size_t kAll = 1'000'000;
+    ASSERT_EQ(QueueIndex(runs_).Read(queue, 0, INT64_MAX, kAll).value(),
+              QueueIndex(singles_).Read(queue, 0, INT64_MAX, kAll).value());
   }
 
   const ::testing::ScopedTrace seed_{__FILE__, __LINE__, absl::StrCat("FULMAR_SEED=", sim::TestSeed())};

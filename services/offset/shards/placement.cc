@@ -191,8 +191,8 @@ void Placement::TakeReport(const HolderReport& report, TopicDefinition& topic) {
       for (size_t i = 0; i < std::min(closed->ends.size(), report.ends.size()); ++i)
         closed->ends[i] = std::min(closed->ends[i], report.ends[i]);
       break;
-    case HolderReport::What::kConsumed:  // groups that come later begin with what lies there, as long as the shard
-                                         // stays
+    case HolderReport::What::kConsumed:
+      // Groups that come later begin with what lies there, as long as the shard stays.
       if (!drains_.IsDrained(report.shard) || topic.retention.latest_of_key) return;
       [[fallthrough]];
     case HolderReport::What::kLeaves:
