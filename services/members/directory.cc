@@ -271,11 +271,11 @@ std::set<std::string> Directory::ToAsk() const {
   return wanted;
 }
 
-void Directory::Hear(const v1::Card& caller) {
+void Directory::Hear(const v1::Card& caller, const std::string& from) {
   if (IsOwnReplica(caller)) own_.Hear(caller);
   if (IsCopy(caller) && (copies_.size() < kMostCopies || copies_.contains(caller.process()))) {
     Copy& copy = copies_[caller.process()];
-    copy = {.card = caller, .rounds = copy.rounds};
+    copy = {.card = caller, .from = from, .rounds = copy.rounds};
   }
   if (!IsOfCluster(caller)) return;
   TakeForgotten(caller);
@@ -344,7 +344,10 @@ void Directory::TakeCopies() {
 std::set<std::string> Directory::CopiesOf(uint64_t id) const {
   std::set<std::string> addresses;
   for (const auto& [process, copy] : copies_) {
-    if (copy.card.replica() == id && copy.rounds == kRoundsOfPatience) addresses.insert(copy.card.address());
+    if (copy.card.replica() != id || copy.rounds < kRoundsOfPatience) continue;
+    const auto original = own_.all().find(id);
+    const bool has_same_address = original != own_.all().end() && original->second == copy.card.address();
+    addresses.insert(has_same_address ? copy.from : copy.card.address());
   }
   return addresses;
 }

@@ -51,8 +51,8 @@ class Directory {
   std::set<std::string> ToAsk() const;
   // `random` becomes the identity of a cluster that has none.
   void Take(Answers answers, uint64_t random);
-  // Another process has called.
-  void Hear(const v1::Card& caller);
+  // Another process has called, over a connection from the host `from`.
+  void Hear(const v1::Card& caller, const std::string& from = "");
   // A registry has said where the replicas of this shard are.
   void Meet(Addresses announced);
   void ForgetRegistry(const std::string& address);
@@ -84,6 +84,7 @@ class Directory {
   // Why the process at this address has been of no use for some rounds; empty if it is of use.
   std::string ProblemWith(const std::string& address) const;
   // The addresses of processes that keep calling as this replica of the own log, while another one answers as it.
+  // For one that names the original's address as its own, this is the host that its calls come from.
   std::set<std::string> CopiesOf(uint64_t id) const;
 
  private:
@@ -137,6 +138,7 @@ class Directory {
   std::map<std::string, int> useless_;  // for how many rounds in a row
   struct Copy {
     v1::Card card;
+    std::string from;
     int rounds = 0, silent_rounds = 0;  // since its first call, and since its last one
   };
   std::map<uint64_t, Copy> copies_;  // by process

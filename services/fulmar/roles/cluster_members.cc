@@ -69,7 +69,7 @@ void MemberServices::ExchangeService::Echo(common::UnaryCall* call, const member
 void MemberServices::ExchangeService::Exchange(common::UnaryCall* call, const members::v1::Card* caller,
                                                members::v1::Card* own) {
   for (ClusterMembers* const members : all_)
-    *(members == all_.front() ? own : own->add_beside()) = members->Hear(*caller);
+    *(members == all_.front() ? own : own->add_beside()) = members->Hear(*caller, call->context().peer());
   call->Finish(grpc::Status::OK);
 }
 
@@ -106,9 +106,9 @@ ClusterMembers::ClusterMembers(Process& process, MemberServices& cards, ReplicaL
   Apply(directory());
 }
 
-members::v1::Card ClusterMembers::Hear(const members::v1::Card& caller) {
+members::v1::Card ClusterMembers::Hear(const members::v1::Card& caller, const std::string& from) {
   absl::MutexLock lock(&mutex_);
-  directory_.Hear(caller);
+  directory_.Hear(caller, from);
   // A call may have been long on its way, so it counts only until there is an answer. It comes before the first vote.
   if (!process_.machine().clock.Knows(caller.replica())) HearClock(caller);
   return OwnCard();

@@ -81,7 +81,7 @@ class ClusterMembers {
   void Stop();
 
   // As those of the Directory; Hear() returns its card. Any thread.
-  members::v1::Card Hear(const members::v1::Card& caller);
+  members::v1::Card Hear(const members::v1::Card& caller, const std::string& from);
   void ForgetRegistry(const std::string& address, std::function<void()> stored);
   void Meet(members::Addresses announced);
   // The processes that should be there, for the cluster's status. A row has a problem if this process cannot use that
