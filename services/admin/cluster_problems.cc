@@ -191,15 +191,37 @@ std::string WriteTimeText(const Replica& replica) {
   return absl::FormatDuration(absl::Trunc(absl::Microseconds(replica.write_micros()), absl::Milliseconds(1)));
 }
 
+// A peer has a row for each of its services, but one certificate. The keys are the endpoints.
+std::map<std::string, Problem> ProblemsOfCertificates(const GetClusterStatusResponse& status) {
+  std::map<std::string, Problem> problems;
+  for (const ServiceStatus& process : status.services()) {
+    if (!process.has_certificate_expiry() || !status.has_time()) continue;
+    std::optional<Problem> problem = ProblemOfCertificate(process.endpoint().empty() ? kNoEndpoint : process.endpoint(),
+                                                          absl::FromUnixSeconds(process.certificate_expiry().seconds()),
+                                                          absl::FromUnixSeconds(status.time().seconds()));
+    if (problem) problems.emplace(process.endpoint(), *std::move(problem));
+  }
+  return problems;
+}
+
+std::set<std::string> EndpointsWithExpiredCertificate(const GetClusterStatusResponse& status) {
+  std::set<std::string> expired;
+  for (const auto& [endpoint, problem] : ProblemsOfCertificates(status)) {
+    if (problem.code == "certificate_expired") expired.insert(endpoint);
+  }
+  return expired;
+}
+
 // The other ailments have problems of their own, because they also befall a log that has one replica.
 void LookAtAilments(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
+  const std::set<std::string> expired = EndpointsWithExpiredCertificate(status);
   for (const ShardReplicas& replicas : status.replicas()) {
     for (const Replica& replica : replicas.replicas()) {
       Arguments arguments = {{"replica", absl::StrCat(replica.id())}, {"endpoint", replica.endpoint()}};
       if (Has(replica, log::Ailment::kSlowDisk)) {
         arguments["amount"] = WriteTimeText(replica);
         problems.push_back(OfLog("replica_slow_disk", replicas.shard(), std::move(arguments)));
-      } else if (Has(replica, log::Ailment::kNetwork)) {
+      } else if (Has(replica, log::Ailment::kNetwork) && !expired.contains(replica.endpoint())) {
         problems.push_back(OfLog("replica_bad_network", replicas.shard(), std::move(arguments)));
       }
     }
@@ -288,25 +310,9 @@ void LookAtServing(const ServiceStatus& process, std::vector<Problem>& problems)
   }
 }
 
-// A peer has a row for each of its services, but one certificate. The keys are the endpoints.
-std::map<std::string, Problem> ProblemsOfCertificates(const GetClusterStatusResponse& status) {
-  std::map<std::string, Problem> problems;
-  for (const ServiceStatus& process : status.services()) {
-    if (!process.has_certificate_expiry() || !status.has_time()) continue;
-    std::optional<Problem> problem = ProblemOfCertificate(process.endpoint().empty() ? kNoEndpoint : process.endpoint(),
-                                                          absl::FromUnixSeconds(process.certificate_expiry().seconds()),
-                                                          absl::FromUnixSeconds(status.time().seconds()));
-    if (problem) problems.emplace(process.endpoint(), *std::move(problem));
-  }
-  return problems;
-}
-
 void LookAtProcesses(const GetClusterStatusResponse& status, std::vector<Problem>& problems) {
-  std::set<std::string> expired;
-  for (const auto& [endpoint, problem] : ProblemsOfCertificates(status)) {
-    problems.push_back(problem);
-    if (problem.code == "certificate_expired") expired.insert(endpoint);
-  }
+  for (const auto& [endpoint, problem] : ProblemsOfCertificates(status)) problems.push_back(problem);
+  const std::set<std::string> expired = EndpointsWithExpiredCertificate(status);
   for (const ServiceStatus& process : status.services()) {
     // The advice for a silent process is to start or replace it, but this one runs.
     if (!Answers(process) && expired.contains(process.endpoint())) continue;
@@ -430,19 +436,21 @@ std::string NeededBy(const GetClusterStatusResponse& status, const ServiceStatus
   if (voters.count == 1) return absl::StrCat(log, " has no other replica");
   if (replicas->changing()) return absl::StrCat("the replicas of ", log, " are being changed");
   size_t others = 0;
-  std::string full;
+  std::string unfit;
   for (const ServiceStatus* other : voters.there) {
     if (other == &process) continue;
     const Replica& replica = *MemberOf(*replicas, other->replica());
     if (IsFull(replica)) {
-      absl::StrAppend(&full, "; the disk of replica ", replica.id(), " is full");
+      absl::StrAppend(&unfit, "; the disk of replica ", replica.id(), " is full");
+    } else if (Has(replica, log::Ailment::kNetwork)) {
+      absl::StrAppend(&unfit, "; the others cannot rely on reaching replica ", replica.id());
     } else if (other->serving() && !replica.lag_unknown() && (!voters.has_leader || replica.lag() < kSmallLag)) {
       ++others;
     }
   }
   if (others >= voters.majority()) return "";
   return absl::StrCat(log, " needs it: of the other replicas, ", others, others == 1 ? " is" : " are",
-                      " up to date, and ", voters.majority(), " must be", full);
+                      " up to date, and ", voters.majority(), " must be", unfit);
 }
 
 }  // namespace
@@ -453,7 +461,8 @@ bool IsFull(const Replica& replica) {
 
 std::string AilmentText(const Replica& replica) {
   if (Has(replica, log::Ailment::kSlowDisk)) return "slow disk: a write takes up to " + WriteTimeText(replica);
-  if (Has(replica, log::Ailment::kNetwork)) return "bad network: large messages get lost";
+  if (Has(replica, log::Ailment::kNetwork))
+    return "bad network: large messages get lost, or its certificate has expired";
   if (Has(replica, log::Ailment::kDamage)) return "its log is damaged";
   if (Has(replica, log::Ailment::kNoRoom)) return "too little disk space to lead";
   if (Has(replica, log::Ailment::kClock)) return "its clock is wrong";

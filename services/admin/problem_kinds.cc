@@ -113,7 +113,8 @@ constexpr ProblemKind kProblemKinds[] = {
      "stop the one that was started from a copy of a disk or machine. If that is the one at {endpoint}, the other "
      "takes its place"},
     {"replica_silent", Severity::kDegraded, "{process} {detail}",
-     "start it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
+     "if it runs, it hangs or is cut off: check whether its file system is frozen, and its network. Otherwise start "
+     "it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
      "fulmarctl shard replace {log} {replica} NEW, or `fulmarctl node replace` for a whole machine"},
     {"replica_not_back", Severity::kDegraded, "{process} is in the list of replicas, but has not joined",
      "start it with an empty folder, or remove it from {role}.replicas and restart the others; "

@@ -15,6 +15,7 @@ from released_programs import last_release
 from remote_machines import PROXY, run
 from shortages import HTTP2_GREETING, LimitedServer, await_trouble, crowd
 from sick_cluster import SickCluster
+from wrong_clocks import Clock, leaders
 
 DEGRADED, DOWN = 7, 8
 
@@ -116,12 +117,11 @@ def issue_certificate(context, peer, days):
     openssl(f"{request} | {signing} && mv new.crt {peer.number}.crt")
 
 
-def peer_with_certificate(context, number):
+def peer_with_certificate(context, number, environment=None):
     def new_server(*arguments, **options):
         files = {"certificate": f"{number}.crt", "key": "tls.key", "authority": "ca.crt"}
-        return Server(
-            *arguments, *(f"--server.tls.{key}={context.dir / file}" for key, file in files.items()), **options
-        )
+        flags = [f"--server.tls.{key}={context.dir / file}" for key, file in files.items()]
+        return Server(*arguments, *flags, environment=environment, **options)
 
     peer = Peer(number, new_server)
     issue_certificate(context, peer, days=30)
@@ -150,6 +150,32 @@ def _(context):
     cluster.await_well()
 
 
+@case(
+    "named causes: a leader whose certificate expires hands over, is not ready, and does not count as a spare",
+    sanitized=False,
+)
+def _(context):
+    clock = Clock(context)
+    cluster = Machines(context, form=functools.partial(peer_with_certificate, context, environment=clock.environment))
+    first, second, _last = cluster.all
+    ask = cluster.registry.run_ctl
+    issue_certificate(context, first, days=1)
+    await_named(ask, 0, ("certificate_expires", first.address))
+    cluster.lead_with(first)
+    first.server._serving()  # That finds the port of its metrics.
+
+    clock.set_ahead(2 * 86400)
+
+    until(lambda: first.server.http("/readyz")[0] == 503, SECONDS, "it is not ready")
+    check("certificate has expired" in first.server.http("/readyz")[1], first.server.http("/readyz"))
+    until(lambda: first.number not in leaders(cluster), SECONDS, "it hands over both logs")
+    await_named(ask, DEGRADED, ("certificate_expired", first.address))
+    check(ask("node", "check", second.address).returncode != 0, "a healthy peer may be stopped")
+    issue_certificate(context, first, days=30)
+    cluster.await_well()
+    until(lambda: first.server.http("/readyz")[0] == 200, SECONDS, "it is ready again")
+
+
 @case("named causes: a peer that was started from a copy of another's disk is named until it stops")
 def _(context):
     cluster = Machines(context, form=Peer)
@@ -167,6 +193,11 @@ def _(context):
         return {(one["arguments"]["endpoint"], one["arguments"]["detail"]) for one in problems}
 
     same(until(copies, SECONDS, "the status names a copy"), {(original.address, copy.address)})
+    copy.kill()
+    cluster.await_well()
+
+    copy.launch(context, cluster.all, f"--advertise={original.address}", data=data)
+    same(until(copies, SECONDS, "the status names a copy"), {(original.address, "127.0.0.1")})
     copy.kill()
     cluster.await_well()
 

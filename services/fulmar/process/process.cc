@@ -199,7 +199,10 @@ absl::Status Process::health() const {
 absl::Status Process::CheckTakesClients() const {
   constexpr absl::Duration kLongestElection = absl::Seconds(4);
   if (!is_ready_) return absl::UnavailableError("it is starting or stopping");
-  if (is_cut_off_) return absl::UnavailableError("large messages get lost between it and most other servers");
+  if (is_cut_off_)
+    return absl::UnavailableError(certificate_expiry() <= machine_.clock.Now()
+                                      ? "its certificate has expired"
+                                      : "large messages get lost between it and most other servers");
   absl::MutexLock lock(&mutex_);
   return machine_.clock.Steady() < well_until_ + kLongestElection ? absl::OkStatus() : HealthLocked();
 }

@@ -32,6 +32,9 @@ void SymptomWatch::Stop() {
 void SymptomWatch::Look() {
   if (stopped_) return;
   process_.control().After(kBetweenEchoes, [self = shared_from_this()] { self->Look(); });
+  // With an expired certificate, only the connections that are open go on, and the echoes use those.
+  const bool takes_no_connections =
+      process_.own_tls() != nullptr && process_.certificate_expiry() <= process_.machine().clock.Now();
   std::set<std::string> needed;
   for (const auto& [members, own] : logs_) {
     const members::Directory directory = members.directory();
@@ -45,7 +48,8 @@ void SymptomWatch::Look() {
       }
     }
     own.SetSymptom(log::Symptom::kWrongClock, process_.clock_error() != absl::ZeroDuration());
-    own.SetSymptom(log::Symptom::kUnreached, AreMostBroken(replicas) || AreMostBroken(gateways));
+    own.SetSymptom(log::Symptom::kUnreached,
+                   takes_no_connections || AreMostBroken(replicas) || AreMostBroken(gateways));
     if (process_.has_peers() && members.service() == Role::kBroker) FollowVerdict(own);
   }
   std::erase_if(paths_, [&needed](const auto& path) { return !needed.contains(path.first); });

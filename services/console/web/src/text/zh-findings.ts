@@ -304,7 +304,7 @@ export const findings: Record<string, [string, string]> = {
   ],
   replica_silent: [
     "{log} 的副本 {replica}（{endpoint}）没有响应。",
-    "请启动它；如果磁盘已丢失，请使用空目录。如果无法恢复，请用新副本替换：`fulmarctl shard replace {log} {replica} NEW`。",
+    "如果它仍在运行，说明它已挂起或网络中断：请检查其文件系统是否被冻结，并检查网络。否则请启动它；如果磁盘已丢失，请使用空目录。如果无法恢复，请用新副本替换：`fulmarctl shard replace {log} {replica} NEW`。",
   ],
   replica_not_back: [
     "{log} 的副本 {replica} 在副本列表中，但尚未加入。",
