@@ -17,10 +17,11 @@ def _(context):
 
     def route_for(user):
         transport = ("-plaintext", "-user-agent", "fulmar-to-registry")
-        with start(server, MESSAGING + "QueryRoute", signature(user, SECRET), transport=transport) as asking:
+        metadata = signature(user, SECRET) | {"x-mq-client-id": "one"}
+        with start(server, MESSAGING + "QueryRoute", metadata, transport=transport) as asking:
             return "".join(asking.communicate(json.dumps({"topic": {"name": "t"}})))
 
-    check("messageQueues" in route_for("app"), "the user gets no route from a server that has room")
+    check("messageQueues" in (said := route_for("app")), "the user gets no route from a server that has room:", said)
     with crowd((server.endpoint, HTTP2_GREETING)):
         until(lambda: "TOO_MANY_REQUESTS" in route_for("app"), SECONDS, f"the user is refused beside {CROWD} others")
         until(lambda: "messageQueues" in route_for("fulmar"), SECONDS, "a server gets the route")

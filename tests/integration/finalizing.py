@@ -148,7 +148,7 @@ def _(context):
 
     server.programs, server.may_fail = old, True
     server.launch()
-    until(lambda: "start the newer version" in server.text(), FILL_SECONDS, "it says why it does not serve")
+    until(lambda: "start the newer program" in server.text(), FILL_SECONDS, "it says why it does not serve")
     same(server.logged("serving"), [])
 
     server.restart()

@@ -168,7 +168,10 @@ def _(context):
 
 def last_release_opens(commit, context):
     data, old = unpack(context, commit), last_release()
-    same(context.server(*KEEP, data=data).stop(), 0, "its end")
+    server = context.server(*KEEP, data=data)
+    # A message's last attempt ran out long ago. A stop in the middle of its move may store its dead letter twice.
+    until(lambda: len(server.lines("dlq", "list", "g-dead")) == 4, SECONDS, "the overdue message is a dead letter")
+    same(server.stop(), 0, "its end")
 
     context.bin = old
     server = context.server(*KEEP, data=data)
