@@ -50,7 +50,10 @@ absl::Status SourceLog::Enter(const log::RecoveredSegment& segment) {
 
 absl::Status SourceLog::ListSegments(const std::string& dir) {
   absl::StatusOr<std::vector<log::RecoveredSegment>> listed = log::ListSegments(*files_, dir);
-  if (listed.ok()) segments_ = *std::move(listed);
+  if (listed.ok()) {
+    segments_ = *std::move(listed);
+    return absl::OkStatus();
+  }
   if (!absl::IsDataLoss(listed.status())) return listed.status();
   for (const std::string& name : files_->List(log::SegmentsDir(dir)).value_or(std::vector<std::string>())) {
     const std::optional<LogPosition> base = log::ParseSegmentName(name);

@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <optional>
 
-#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/groups/removed_messages.h"
+#include "services/broker/groups/starts/group_start.h"
 
 namespace fulmar::broker {
 

@@ -36,8 +36,8 @@ enum class Reason : uint8_t {
   kRightsDoubtful,
   kFileRefused,
   kLogDamaged,
-  kShortage,  // The process lacks file descriptors or memory.
-  kCrowded,   // The process has as many connections as it admits.
+  kShortage,         // The process lacks file descriptors or memory.
+  kCrowded,          // The process has as many connections as it admits.
   kAwaitsMigration,  // The log has an old format, and nobody has allowed its migration.
   // These never leave the program that makes them, and have no name.
   kPlaintextUnanswered,  // A server that was called without TLS has not answered.

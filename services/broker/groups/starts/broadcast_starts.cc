@@ -9,8 +9,8 @@
 
 #include "services/broker/base/attempts.h"
 #include "services/broker/groups/backlog.h"
-#include "services/broker/groups/starts/group_start.h"
 #include "services/broker/groups/removed_messages.h"
+#include "services/broker/groups/starts/group_start.h"
 #include "services/common/base/status.h"
 
 namespace fulmar::broker {
