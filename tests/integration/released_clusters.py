@@ -22,7 +22,8 @@ from tier import FLAGS, await_moved, check_whole, fill
 from wrong_clocks import Clock
 
 LARGE_BODIES = [f"{number:>7} ".encode() * 5000 for number in range(120)]
-WITH_SHARDS, WITH_BUCKETS, WITH_REPLICAS = ["3762089"], ["3762089", "b80f9d7"], ["3762089"]
+WITH_SHARDS = WITH_REPLICAS = ["3762089", "f34cc78"]
+WITH_BUCKETS = ["3762089", "f34cc78", "b80f9d7"]
 KEEP_MESSAGES = KEEP[0]
 
 
