@@ -98,7 +98,9 @@ void Ledger::EndFirst(const Key& key) {
 
 uint64_t Ledger::NewToken() {
   DefinitionCounters counters{.version = std::max(context_.state.counters().version, last_token_)};
-  return last_token_ = context_.NewVersion(counters);
+  const uint64_t token = context_.NewVersion(counters);
+  FULMAR_CHECK(token > last_token_, "a token fences all that were given before it");
+  return last_token_ = token;
 }
 
 void Ledger::Begin(offset::LedgerBegin begin, index::Done<LedgerBegun> done) {

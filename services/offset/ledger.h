@@ -68,6 +68,7 @@ class LedgerStore {
 // calls that are under way. What is over is removed in slices, by records.
 // Owns:    the calls under way, and the last token.
 // Borrows: everything given. Threads: the shard executor.
+// Invariant: tokens only grow.
 class Ledger {
  public:
   Ledger(const Context& context, Appender& appender, const Leadership& leadership) : context_(context), appender_(appender), leadership_(leadership) {}

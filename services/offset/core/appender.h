@@ -22,6 +22,7 @@ namespace fulmar::offset {
 //
 // Owns:    the gate with the requests that wait at it, the count of appends under way, and the pass of compaction.
 // Borrows: everything given. Threads: the shard executor.
+// Invariants: the migration comes before all other records, and compaction has the log to itself.
 class Appender {
  public:
   // `on_turn` runs after each append and whenever the gate opens.

@@ -18,6 +18,7 @@ namespace fulmar::offset {
 //
 // Owns:    the attempt to migrate. Borrows: everything given. Threads: the shard executor.
 // Crash:   the migration is one record. A leader that does not find it appends it.
+// Invariant: there is one attempt to migrate at a time.
 class ClusterFormat {
  public:
   ClusterFormat(const Context& context, Leadership& leadership, Appender& appender)

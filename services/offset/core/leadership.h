@@ -21,6 +21,7 @@ namespace fulmar::offset {
 //
 // Owns:    the phase, the requests that wait for a leader or its lease, and what tells this leadership from others.
 // Borrows: the context. Threads: the shard executor, except for WhenLeading().
+// Invariants: only a leader is healthy, and a service that has stopped or is broken never serves again.
 class Leadership {
  public:
   // `on_refusing` runs whenever a phase begins in which requests are refused.

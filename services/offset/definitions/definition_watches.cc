@@ -1,5 +1,9 @@
 #include "services/offset/definitions/definition_watches.h"
 
+#include <utility>
+
+#include "services/common/base/status.h"
+
 namespace fulmar::offset {
 namespace {
 
@@ -29,7 +33,7 @@ void DefinitionWatcher::Begin(const std::vector<index::DefinitionEvent>& first) 
   }
   absl::MutexLock lock(&mutex_);
   for (; !waiting_.empty() && !closed_; waiting_.pop_front()) on_event_(waiting_.front());
-  begun_ = true;
+  FULMAR_CHECK(!std::exchange(begun_, true), "a watcher gets its first events once");
 }
 
 void DefinitionWatcher::Close() {

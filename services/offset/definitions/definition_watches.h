@@ -38,6 +38,7 @@ class DefinitionWatcher {
 
 // Tells watchers what exists, and then each change.
 // Owns:    the list of watchers. Borrows: everything given. Threads: the shard executor, except for Watch().
+// Invariant: a watcher gets its first events once.
 class DefinitionWatches {
  public:
   DefinitionWatches(const Context& context, Leadership& leadership) : context_(context), leadership_(leadership) {}

@@ -17,6 +17,7 @@ namespace fulmar::offset {
 //
 // Owns:    the count of deletions that are being confirmed or purged.
 // Borrows: everything given. Threads: the shard executor, after Leadership has admitted the call.
+// Invariant: each change that it has begun finishes once.
 class Deletions {
  public:
   Deletions(const Context& context, Rounds& rounds, const Names& names)

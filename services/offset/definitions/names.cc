@@ -262,6 +262,7 @@ PlanResult Names::BringBack(const Definition& hidden, index::Undeletion& request
       return AndMore(Planned{log::RecordType::kTopicDefinitionDeleted,
                              Encode(DeletionRecord{.counters = counters, .again = true, .deletion = note})});
     }
+    FULMAR_CHECK(Awaited(request.what).empty(), "nothing comes back while a shard has still to confirm its deletion");
     back.version = context_.NewVersion(counters);
     return RecordOf(hidden.name, back, counters);
   }

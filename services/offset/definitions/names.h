@@ -29,6 +29,7 @@ namespace fulmar::offset {
 //
 // Owns:    which deletions each shard has confirmed to this leader.
 // Borrows: everything given. Threads: the shard executor.
+// Invariant: nothing comes back while a shard has still to confirm its deletion.
 class Names {
  public:
   using Ref = index::DeletedRef;

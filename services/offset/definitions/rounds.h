@@ -49,6 +49,7 @@ inline std::string ObjectOf(index::DeletedRef::Kind kind, const std::string& nam
 //
 // Owns:    the changes that wait for their round or for shards, and what the records under way are deleting.
 // Borrows: everything given. Threads: the shard executor.
+// Invariant: a round begins only when the last one is applied.
 class Rounds {
  public:
   // `on_name_left` runs when a topic or group has lost its name.

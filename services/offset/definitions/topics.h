@@ -22,6 +22,7 @@ namespace fulmar::offset {
 //
 // Owns:    nothing, because each change is a plan for Rounds.
 // Borrows: everything given. Threads: the shard executor, after Leadership has admitted the call.
+// Invariant: a change leaves a topic its id and its queues.
 class Topics {
  public:
   using Definition = index::TopicDefinition;

@@ -31,6 +31,7 @@ namespace fulmar::offset {
 //
 // Owns:    the present claimant of each shard, and the claims that are on their way into the log.
 // Borrows: everything given. Threads: the shard executor.
+// Invariant: claims fence in the order of the log.
 class Claimants {
  public:
   // A shard's leader that has not called for so long has missed several calls.

@@ -16,6 +16,7 @@ namespace fulmar::offset {
 //
 // Owns:    the leader's marks, which include those on their way into the log.
 // Borrows: everything given. Threads: the shard executor.
+// Invariant: no mark is ever forgotten.
 class DrainKeeper {
  public:
   DrainKeeper(const Context& context, Appender& appender) : context_(context), appender_(appender) {}

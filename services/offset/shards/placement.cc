@@ -161,6 +161,7 @@ absl::Status Placement::Move(const TopicDefinition& now, TopicDefinition& topic)
 }
 
 bool Placement::CountReadersKnow(const TopicDefinition& topic, const std::string& shard) {
+  FULMAR_CHECK(topic.earlier.has_value(), "reports count only while readers may lack the new queues");
   auto& versions = known_to_readers_[topic.topic_id];
   versions[shard] = topic.version;
   if (!absl::c_all_of(topic.shards, [&](const std::string& one) { return versions[one] == topic.version; }))

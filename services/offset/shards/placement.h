@@ -20,6 +20,7 @@ namespace fulmar::offset {
 //
 // Owns:    which shards have said that readers know a topic's new queues. Shards repeat that to a new leader.
 // Borrows: everything given. Threads: the shard executor.
+// Invariant: reports are counted only for a topic whose readers may still lack its new queues.
 class Placement {
  public:
   Placement(const Context& context, const Claimants& claimants, const DrainKeeper& drains)
@@ -51,8 +52,8 @@ class Placement {
   const Context& context_;
   const Claimants& claimants_;
   const DrainKeeper& drains_;
-  absl::btree_map<uint32_t, absl::btree_map<std::string, uint64_t>>
-      known_to_readers_;  // versions, by topic id and shard
+  // The version of the topic for which each shard has said so, by topic id and shard.
+  absl::btree_map<uint32_t, absl::btree_map<std::string, uint64_t>> known_to_readers_;
 };
 
 // Returns TopicNotFound.

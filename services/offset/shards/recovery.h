@@ -34,6 +34,7 @@ namespace fulmar::offset {
 // Only the leader uses this class. It decides from what the shards say, and its callers end with Store().
 // Owns:    the recovery record, and what this leader has seen of each shard.
 // Borrows: everything given. Threads: the shard executor.
+// Invariants: a recovery never steps back, and it lasts exactly while a shard is awaited.
 class Recovery {
  public:
   Recovery(const Context& context, Appender& appender)
