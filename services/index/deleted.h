@@ -53,9 +53,17 @@ Definition SetAside(const Definition& definition, absl::Time now) {
 }
 inline bool WaitsForOperator(const Deleted& deleted) { return deleted.until == absl::InfiniteFuture(); }
 
-// Whether `one` is later than `other`, which has the same id.
+// Whether two definitions with the same id are of different topics. The first release counted its ids, and so gave them
+// again after a loss of data.
+template <class Definition>
+bool OnlyShareTheirId(const Definition& one, const Definition& other) {
+  return one.created != other.created && LastNameOf(one) != LastNameOf(other);
+}
+
+// Whether `one` is a later state of `other`, which has the same id.
 template <class Definition>
 bool Outranks(const Definition& one, const Definition& other) {
+  if (OnlyShareTheirId(one, other)) return false;
   const auto rank = [](const Definition& of) {
     return std::tuple(of.version, of.deleted.has_value(), of.deleted && WaitsForOperator(*of.deleted));
   };

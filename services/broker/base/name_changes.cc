@@ -97,6 +97,13 @@ NameChanges::Next NameChanges::Step(const index::DefinitionEvent& event) {
 template <class Stored, class Definition>
 NameChanges::Next NameChanges::StepOfDefinition(const Definition& heard, Stored* own, Stored* holder) {
   if (!heard.deleted && (own == holder || (own == nullptr && holder->deleting))) return Next::kPassOn;
+  if (own != nullptr && index::OnlyShareTheirId(heard, own->definition)) {
+    FULMAR_LOG(kError, "id_has_two_topics",
+               {{"shard", context_.options.name},
+                {"own", index::LastNameOf(own->definition)},
+                {"refused", index::LastNameOf(heard)},
+                {"remedy", "copy the messages of both to new topics, before you delete either"}});
+  }
   if (own != nullptr && !index::Outranks(heard, own->definition)) return Next::kDone;
   if (is_copying_()) return Next::kWait;
   if (holder != nullptr && !holder->deleting) return StepOfNamesakes(heard, *holder);

@@ -129,6 +129,18 @@ TEST_F(TwoIdsTest, ALaterTopicKeepsTheNameEvenIfTheOtherOneWasChangedLast) {
   EXPECT_THAT(Drain("t", "g"), ElementsAre("old-1", "old-2"));
 }
 
+TEST_F(TwoIdsTest, AnotherTopicWithTheSameIdDoesNotGetTheMessages) {
+  theirs = own;
+  Prepare();
+  definitions.topics.erase("t");
+  definitions.topics["other"] = index::Named(TopicOf(1, 10, 10), "other");
+
+  StartAndSettle();
+
+  EXPECT_EQ(RemindedTopic(1).value().name, "t");
+  EXPECT_THAT(Drain("t", "g"), ElementsAre("old-1", "old-2"));
+}
+
 TEST_F(TwoIdsTest, InAFinalisedLogTheTopicThatWasChangedLastKeepsTheName) {
   own.version = VersionOf(5);
   Prepare(3);
