@@ -111,7 +111,7 @@ constexpr ProblemKind kProblemKinds[] = {
     {"replica_copied", Severity::kDegraded,
      "{process} has a copy: a process at {detail} has the same id and log, and the others do not call it",
      "stop the one that was started from a copy of a disk or machine. If that is the one at {endpoint}, the other "
-     "takes its place"},
+     "takes its place once it advertises an address of its own"},
     {"replica_silent", Severity::kDegraded, "{process} {detail}",
      "if it runs, it hangs or is cut off: check whether its file system is frozen, and its network. Otherwise start "
      "it, with an empty folder if its disk is lost; if it is gone for good, put a new replica in its place: "
@@ -127,7 +127,8 @@ constexpr ProblemKind kProblemKinds[] = {
      "wait; `fulmarctl shard list {log}` shows how far it is. Under traffic, the number of entries that it lacks can "
      "grow "
      "while it copies older, larger ones"},
-    {"process_silent", Severity::kDegraded, "{process} {detail}", "start it, or look at its log"},
+    {"process_silent", Severity::kDegraded, "{process} {detail}",
+     "start it, or look at its log. If it runs, check whether its file system is frozen, and its network"},
     {"process_not_serving", Severity::kDegraded, "{process} does not serve: {detail}", "its log says more"},
     {"cannot_reach", Severity::kDegraded, "{process} cannot reach {detail}",
      "if one of them has just started, look again in a few seconds. Otherwise check the network between them, their "

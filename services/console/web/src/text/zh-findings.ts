@@ -300,7 +300,7 @@ export const findings: Record<string, [string, string]> = {
   certificate_expires: ["{endpoint} 的证书将于 {time} 过期。", "请替换证书文件，无需重启，参见 docs/security.md。"],
   replica_copied: [
     "{log} 的副本 {replica}（{endpoint}）存在克隆：{detail} 上的进程具有相同的 ID 和日志，其他副本不会调用它。",
-    "请停止从磁盘或机器的克隆启动的那个进程。如果它是 {endpoint}，另一个进程会接替它。",
+    "请停止从磁盘或机器的克隆启动的那个进程。如果它是 {endpoint}，另一个进程在公布自己的地址后会接替它。",
   ],
   replica_silent: [
     "{log} 的副本 {replica}（{endpoint}）没有响应。",
@@ -310,7 +310,10 @@ export const findings: Record<string, [string, string]> = {
     "{log} 的副本 {replica} 在副本列表中，但尚未加入。",
     "请使用空目录启动它，或将其从 {role}.replicas 中移除并重启其他副本。如果日志经过恢复，请保留旧目录：其中可能有恢复后的日志所缺少的消息。",
   ],
-  process_silent: ["{role} {endpoint} 没有响应。", "请启动它，或查看其日志。"],
+  process_silent: [
+    "{role} {endpoint} 没有响应。",
+    "请启动它，或查看其日志。如果它仍在运行，请检查其文件系统是否被冻结，并检查网络。",
+  ],
   process_not_serving: ["{role} {endpoint} 不可用：{detail}", "详情请见其日志。"],
   cannot_reach: [
     "{role} {endpoint} 无法连接 {detail}",
