@@ -55,7 +55,8 @@ def fresh_system(name: str, what: str, choice: str) -> Slice:
     return Slice(name, f"the README's commands on {what}", [part])
 
 
-TODAY = INTEGRATION.but("--older=none")
+EVERY_WRITE = " at every write$"  # Each of these cases repeats a migration about a hundred times.
+TODAY = INTEGRATION.but("--older=none", f"--only=^(?!.*{EVERY_WRITE})")
 ONE_SERVER = ["--mode=standalone"]
 SEPARATE = ["--mode=split", "--mode=gateway", "--mode=year"]
 REPLICAS = ["--mode=replicas", "--mode=replicas-direct"]
@@ -77,6 +78,9 @@ BUILD_PACKAGES = [["tools/package"], ["env", "FULMAR_CROSS=arm64", "tools/packag
 # Slices that have never run come due in this order.
 SLICES = [
     Slice("integration", "every integration case", [TODAY]),
+    Slice(
+        "migration", "a kill and a full disk at every write of a migration", [INTEGRATION.but(f"--only={EVERY_WRITE}")]
+    ),
     Slice("previous", "the integration tests of the last release, unchanged", [PREVIOUS]),
     Slice("clients", "every client on one server", [clients(*ONE_SERVER)]),
     Slice("clients-split", "every client on separate services, and a year", [clients(*SEPARATE)]),
