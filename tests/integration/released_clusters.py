@@ -22,8 +22,9 @@ from tier import FLAGS, await_moved, check_whole, fill
 from wrong_clocks import Clock
 
 LARGE_BODIES = [f"{number:>7} ".encode() * 5000 for number in range(120)]
-WITH_SHARDS = WITH_REPLICAS = ["3762089", "f34cc78"]
-WITH_BUCKETS = ["3762089", "f34cc78", "b80f9d7"]
+WITH_SHARDS = ["3762089", "f34cc78"]
+WITH_REPLICAS = ["3762089", "f34cc78", "af129d0"]
+WITH_BUCKETS = ["3762089", "f34cc78", "af129d0", "b80f9d7", "98815aa"]
 KEEP_MESSAGES = KEEP[0]
 
 
