@@ -379,6 +379,8 @@ class LogGroupBehindTest : public LogGroupTest {
     leader = AwaitLeader();
     ASSERT_NE(leader, nullptr);
     AppendMany(*leader, 10);
+    // Raft lets no replica campaign that has not applied a change of members, so the roster must lie before the gap.
+    scheduler.RunFor(absl::Seconds(1));
     away = IdOf(leader) % 3 + 1;
     Crash(away);
     AppendMany(*leader, 500, 200);

@@ -163,6 +163,7 @@ def _(context):
     await_named(ask, 0, ("certificate_expires", first.address))
     cluster.lead_with(first)
     first.server._serving()  # That finds the port of its metrics.
+    until(lambda: first.server.http("/readyz")[0] == 200, SECONDS, "it is ready")
 
     clock.set_ahead(2 * 86400)
 
