@@ -104,11 +104,10 @@ class Member:
         self.cluster.topics[self.number][-1] += "x"
         self.cluster.write_rights()
 
-    def calls(self):
-        """Without the first after each freeze, which may have been checked before it."""
+    def excused_calls(self):
+        """The first call after each freeze may go back, because it may have been checked before the freeze."""
         calls = self.consumer.deliveries()
-        excused = [next((one for one in calls if one.wall_ms >= thawed), None) for thawed in self.freezes]
-        return [one for one in calls if one not in excused]
+        return [next((one for one in calls if one.wall_ms >= thawed), None) for thawed in self.freezes]
 
 
 FAULTS = [
@@ -125,14 +124,16 @@ def late_calls(members):
     """Stricter than the promise: the later message need not be acknowledged yet.
 
     A fault can take a message from a running listener. If that finishes after later messages, these must come again."""
-    all_calls = collections.Counter(
-        (one.group, int(one.body)) for member in members for one in member.consumer.deliveries()
-    )
-    overtaken = {step for step, calls in all_calls.items() if calls > 1}
+    calls = [one for member in members for one in member.consumer.deliveries()]
+    excused = [one for member in members for one in member.excused_calls()]
+    counts = collections.Counter((one.group, int(one.body)) for one in calls)
+    overtaken = {step for step, count in counts.items() if count > 1}
     last, late = {}, []
-    for one in sorted((one for member in members for one in member.calls()), key=lambda one: one.wall_ms):
+    for one in sorted(calls, key=lambda one: one.wall_ms):
         step = int(one.body)
         if step < last.get(one.group, 0):
+            if one in excused:
+                continue
             if (one.group, step - 1) not in overtaken:
                 late.append(f"{one.group}/{step} after {last[one.group]}")
             overtaken.discard((one.group, step - 1))
