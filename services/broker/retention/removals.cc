@@ -214,13 +214,15 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
   auto move = [this, number, min, how, survivors = std::move(survivors)](Subscription& reader) -> SubscribedQueue* {
     if (reader.queues().Find(number) == nullptr) return nullptr;
     SubscribedQueue& place = reader.queues().At(number);
-    const int64_t flights = place.progress.flights(), cursor = place.progress.cursor();
+    const int64_t cursor = place.progress.cursor();
+    const index::QueueCounts counts = place.progress.counts();
     const auto lost =
         static_cast<uint64_t>(survivors ? MoveOverGaps(place, min, *survivors) : place.progress.MoveUp(min, how));
     if (lost > 0 && how == index::Outcome::kDropped && CountsInBacklog(reader))
       context_.observer().OnDroppedOf(reader.topic_name(), reader.group_name(), lost);
     if (lost > 0 && how == index::Outcome::kRemoved && !IsLook(context_, reader)) ReportRemoved(context_, reader, lost);
-    return place.progress.cursor() > cursor || place.progress.flights() < flights ? &place : nullptr;
+    // Unread messages of channels lie below the cursor. Without stored counts, the next leader would not know of them.
+    return place.progress.cursor() > cursor || place.progress.counts() != counts ? &place : nullptr;
   };
   consumers_.topic_changes().Add(queue.id.topic_id, ProgressWrite::kInBackground, std::move(move));
   if (!queue.has_groups()) return;

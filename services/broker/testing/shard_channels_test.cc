@@ -168,6 +168,24 @@ TEST_F(ChannelsTest, TheRemovalOfWhatAVanishedSubscriberWantedIsALoss) {
   EXPECT_EQ(counts.lost, 2U) << "nobody waited for the third";
 }
 
+TEST_F(ChannelsTest, TheNextLeaderCountsWhatWasRemovedFromQueuesThatNobodyHasRead) {
+  options.retention_time = absl::Minutes(5);
+  topic().queues = 4;
+  Begin();
+  Ok(Add("x", {"a"}));
+  Say(Numbered("nobody", 20, "-1"));
+  Say({"a-1"});
+  ASSERT_THAT(Read("x"), ElementsAre("a-1"));
+  FillLog();
+  Pass(absl::Minutes(10));
+  ASSERT_EQ(Balance().ended[Outcome::kRemoved], 20);
+
+  Crash();
+
+  EXPECT_EQ(Balance().offered, 21);
+  EXPECT_EQ(Balance().ended[Outcome::kRemoved], 20);
+}
+
 TEST_F(ChannelsTest, AnotherSubscriberReplacesOneThatHasVanishedBeforeOrAfterItCame) {
   Begin();
   Ok(Add("x", {"before", "after", "alone"}));
