@@ -103,6 +103,7 @@ NameChanges::Next NameChanges::StepOfDefinition(const Definition& heard, Stored*
                 {"own", index::LastNameOf(own->definition)},
                 {"refused", index::LastNameOf(heard)},
                 {"remedy", "copy the messages of both to new topics, before you delete either"}});
+    return Next::kDone;
   }
   if (own != nullptr && !index::Outranks(heard, own->definition)) return Next::kDone;
   if (is_copying_()) return Next::kWait;

@@ -23,7 +23,8 @@ void ClusterFormat::TryToMigrate() {
   const bool has_old_data = !context_.state.is_new();
   if (const absl::Status allowed = log::CheckMayRun(context_.options.log, version); has_old_data && !allowed.ok())
     return leadership_.Refuse(Annotate(allowed, "the offset service"));
-  FULMAR_CHECK(!std::exchange(is_trying_, true), "there is one attempt to migrate at a time");
+  FULMAR_CHECK(!is_trying_, "there is one attempt to migrate at a time");
+  is_trying_ = true;
   const auto appended = [=, this](const absl::Status& stored) {
     if (stored.ok() && has_old_data)
       FULMAR_LOG(kInfo, "log_migrated", {{"log", context_.options.log.shard_name}, {"from", version}});

@@ -33,7 +33,8 @@ void DefinitionWatcher::Begin(const std::vector<index::DefinitionEvent>& first) 
   }
   absl::MutexLock lock(&mutex_);
   for (; !waiting_.empty() && !closed_; waiting_.pop_front()) on_event_(waiting_.front());
-  FULMAR_CHECK(!std::exchange(begun_, true), "a watcher gets its first events once");
+  FULMAR_CHECK(!begun_, "a watcher gets its first events once");
+  begun_ = true;
 }
 
 void DefinitionWatcher::Close() {
