@@ -129,11 +129,13 @@ constexpr Cause kWaitsForShard{
 constexpr Cause kTooManyOut{
     "too_many_out", v1::Finding::NOTE,
     "The consumers have as many unacknowledged messages as they may, so they get no new ones of {topic}.",
-    "Acknowledge messages sooner, or raise `broker.receive.max_in_flight_per_group`."};
+    "Acknowledge messages sooner, or raise `broker.receive.max_in_flight_per_group`. If they have fewer than that, "
+    "the shard's memory for waiting work is spent: give the server more memory."};
 constexpr Cause kTooManyRetries{
     "too_many_retries", v1::Finding::NOTE,
-    "So many messages of {topic} wait for their next attempt that the group gets no new ones.",
-    "Fix the consumers, or raise `broker.receive.max_in_flight_per_group`; ten times as many may wait."};
+    "So many messages of {topic} wait for their next attempt that the group gets no new ones. It has spent its part of "
+    "the shard's memory for waiting work, or has ten times `broker.receive.max_in_flight_per_group`.",
+    "Fix the consumers. Their retries go on, and so do other groups. With more memory, a server lets more wait."};
 constexpr Cause kSuspect{
     "suspect", v1::Finding::NOTE,
     "Consumers have vanished with a message of {topic}. The one that tries it next gets nothing else meanwhile.",

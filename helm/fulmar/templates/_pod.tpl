@@ -211,7 +211,7 @@ Takes root, values, component, own.
 {{- if and $limit (has .component (list "broker" "standalone")) -}}
   {{- $memory := div (include "fulmar.bytes" (dict "value" $limit "what" "resources.limits.memory") | int64) 1048576 -}}
   {{- $_ := set $config "broker.log.cache_bytes" (printf "%dMiB" (max 16 (div $memory 8) | min 65536)) -}}
-  {{- $_ := set $config "broker.index.block_cache_bytes" (printf "%dMiB" (max 8 (div $memory 8) | min 65536)) -}}
+  {{- $_ := set $config "broker.index.block_cache_bytes" (printf "%dMiB" (max 8 (div $memory 16) | min 65536)) -}}
   {{- $_ := set $config "broker.index.memtable_bytes" (printf "%dMiB" (max 4 (div $memory 16) | min 1024)) -}}
 {{- end -}}
 {{- $security := include "fulmar.security" .root | fromJson -}}

@@ -10,6 +10,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/broker/base/copies_under_way.h"
 #include "services/broker/base/disk_claims.h"
 #include "services/broker/base/idle_counters.h"
 #include "services/broker/base/lifetime.h"
@@ -38,7 +39,7 @@ struct ShardContext : private Lifetime {
       : Lifetime(shard_env.shard),
         options(shard_options),
         env(shard_env),
-        state(shard_env.kv, shard_options.index_block_offsets),
+        state(shard_env.kv, shard_options.index_block_offsets, shard_options.dedup_table_bytes),
         trace(shard_options.log.dir + "/trace", shard_options.trace_bytes, {shard_env.files, shard_env.clock, shard_env.shard, shard_env.reader}) {
     if (env.shard_observer == nullptr) env.shard_observer = &no_observer;
   }
@@ -86,10 +87,14 @@ struct ShardContext : private Lifetime {
   // Asked right before messages are handed out. The next leader would not know of those that go out during the pause.
   bool MayDeliver() const { return !pauses_for_handover && MayServe(); }
   bool pauses_for_handover = false;  // from the last write of the progress until the handover has ended
+  // Asked right before a message is copied into the dead letters or out of them.
+  bool MayCopy() const { return !pauses_for_handover && !is_about_to_stop; }
+  bool is_about_to_stop = false;
+  CopiesUnderWay copies{env.shard};
   // For a log that begins anew. Nobody holds on to anything in it: this replica does not lead.
   void ForgetState() {
     std::destroy_at(&state);
-    std::construct_at(&state, env.kv, options.index_block_offsets);
+    std::construct_at(&state, env.kv, options.index_block_offsets, options.dedup_table_bytes);
   }
 
   // Milliseconds of the steady clock: all times that stay inside this process.

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 
+#include "services/broker/groups/waiting_work.h"
+
 namespace fulmar::broker {
 namespace {
 
-// Messages that wait for a retry keep nobody from consuming, but each needs 100 to 250 bytes of memory. So a topic may
-// have this many of them for each message that may be out.
+// However much memory there is, a whole copy of a queue's progress must fit into one record. So a place may have this
+// many messages that wait for a retry for each one that may be out.
 constexpr int64_t kWaitingForEachOut = 10;
 // For waits whose end wakes nobody. A subscription has one timer, so a longer time would put off all other looks.
 constexpr int64_t kLookAgainMs = 200;
@@ -42,11 +44,19 @@ HoldBacks::Verdict HoldBacks::WhyOfSuspects(const Subscription& subscription, ui
 
 HoldBacks::Verdict HoldBacks::OfRoom(const Subscription& subscription) const {
   const int64_t limit = context_.options.max_in_flight_per_group;
+  waiting_work::Use use{.budget_bytes = context_.options.waiting_work_bytes, .shard_bytes = consumers_.waiting_bytes()};
   int64_t waiting = 0;
-  for (const auto& queue : subscription.queues()) waiting += queue->progress.flights() - queue->progress.busy();
+  for (const auto& queue : subscription.queues()) {
+    waiting += queue->progress.flights() - queue->progress.busy();
+    use.own_flights += queue->progress.flights();
+    use.own_bytes += waiting_work::BytesOf(queue->progress);
+  }
   if (waiting >= kWaitingForEachOut * limit) return {HoldBack::kTooManyRetries};
   const int64_t room = limit - consumers_.BusyOf(subscription);
-  return {.reason = room > 0 ? HoldBack::kNone : HoldBack::kTooManyOut, .room = room};
+  if (room <= 0) return {HoldBack::kTooManyOut};
+  if (const int64_t in_memory = waiting_work::RoomOf(use); in_memory > 0) return {.room = std::min(room, in_memory)};
+  // Other groups wake nobody when they free memory.
+  return {2 * waiting >= use.own_flights ? HoldBack::kTooManyRetries : HoldBack::kTooManyOut, kLookAgainMs};
 }
 
 HoldBacks::Verdict HoldBacks::OfReceive(Subscription& subscription, const WaitingReceive& receive) {

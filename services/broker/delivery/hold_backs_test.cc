@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "services/broker/api/inspector.h"
+#include "services/broker/groups/waiting_work.h"
 #include "services/broker/testing/members_world.h"
 
 namespace fulmar::broker {
@@ -149,6 +150,65 @@ TEST_F(HoldBacksTest, TooManyRetriesKeepNewMessagesBack) {
   ASSERT_THAT(Some(By("one", "*")), IsEmpty());
 
   EXPECT_THAT(Reported(), ElementsAre(HoldBack::kTooManyRetries));
+}
+
+class WaitingWorkTest : public HoldBacksTest {
+ protected:
+  static constexpr int kBudgetMessages = 2048;
+
+  void StartWithBacklog() {
+    options.waiting_work_bytes = kBudgetMessages * waiting_work::kBytesOfMessage;
+    for (const char* const name : {"b", "c", "d", "e", "healthy"}) definitions.groups[name] = {.name = name};
+    Start();
+    for (int i = 0; i < 30; ++i) ASSERT_TRUE(Send("t", Bodies(100, "a")).ok());
+  }
+  // Returns how many messages the group has got.
+  int FailAll(const std::string& group) {
+    int failed = 0;
+    for (auto got = Receive("t", group); got.ok() && !got->empty(); got = Receive("t", group)) {
+      for (const Delivered& message : *got) failed += Change("t", group, message.receipt_handle, absl::Hours(1)).ok();
+    }
+    return failed;
+  }
+};
+
+TEST_F(WaitingWorkTest, FailingGroupsShareOneBudgetAndAHealthyOneGoesOn) {
+  StartWithBacklog();
+
+  int waiting = FailAll("g");
+  EXPECT_NEAR(waiting, kBudgetMessages * 3 / 4, 2);
+  for (const char* const group : {"b", "c", "d", "e"}) waiting += FailAll(group);
+
+  EXPECT_LT(waiting, kBudgetMessages * 7 / 8);
+  EXPECT_THAT(Some(), IsEmpty());
+  EXPECT_THAT(Reported(), ElementsAre(HoldBack::kTooManyRetries));
+  EXPECT_THAT(Drain("t", "healthy"), SizeIs(3000));
+}
+
+TEST_F(WaitingWorkTest, ANewLeaderCountsWhatItInheritsAlsoBeyondItsBudget) {
+  StartWithBacklog();
+  FailAll("g");
+  Stop();
+
+  options.waiting_work_bytes /= 2;
+  Start();
+
+  EXPECT_EQ(FailAll("g"), 0);
+  EXPECT_EQ(FailAll("b"), 1);
+  EXPECT_THAT(Drain("t", "healthy"), SizeIs(3000));
+}
+
+TEST_F(WaitingWorkTest, AWaitingReceiveGetsTheMemoryThatAnotherGroupFrees) {
+  StartWithBacklog();
+  FailAll("b");
+  FailAll("g");
+  Park();
+  scheduler.RunFor(absl::Seconds(1));
+  ASSERT_FALSE(was_served);
+
+  definitions.DeleteGroup("b", [](const auto&) {});
+
+  EXPECT_TRUE(scheduler.RunUntil([this] { return was_served; }, absl::Seconds(10)));
 }
 
 TEST_F(HoldBacksTest, AClientThatWorksOnASuspectIsNotSaidToBeOverAQuota) {

@@ -79,7 +79,8 @@ class SubscribedQueue {
  private:
   friend class Consumers;
 
-  int64_t counted_out_ = 0;  // its share of Subscription::out_
+  int64_t counted_out_ = 0;    // its share of Subscription::out_
+  int64_t counted_bytes_ = 0;  // its share of Consumers::waiting_bytes()
 };
 
 // The queues in which a subscription has progress, in the order of their numbers.

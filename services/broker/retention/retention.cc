@@ -148,7 +148,7 @@ bool Retention::NeedsRoom() const {
 
 void Retention::RemoveBelow(LogPosition end) {
   held_from_ = context_.log->Stats().begin;
-  dedup_from_ = DedupIndex::StartOf(held_from_);
+  dedup_from_ = {held_from_, end};
   channels_.emplace(context_, consumers_.channel_writes(), end);
   snapshots_from_ = {};
   owed_ = context_.state.look_ups_owed();
@@ -239,7 +239,7 @@ void Retention::AppendMore(LogPosition end) {
   return SearchedAll(end) ? AppendSnapshots(end) : Search(end);
 }
 
-bool Retention::SearchedAll(LogPosition end) const { return held_from_ >= end && dedup_from_ >= DedupIndex::StartOf(end) && channels_->is_done(); }
+bool Retention::SearchedAll(LogPosition end) const { return held_from_ >= end && dedup_from_.is_done() && channels_->is_done(); }
 
 void Retention::Search(LogPosition end) {
   // More when messages come fast, or carrying would fall behind them.
@@ -271,7 +271,7 @@ void Retention::CarryHeld(LogPosition end, Room& room) {
 }
 
 void Retention::CarryDedup(LogPosition end, Room& room) {
-  const std::vector<DedupEntry> entries = context_.state.NextInDedupWindow(dedup_from_, end);
+  const std::vector<DedupEntry> entries = context_.state.NextInDedupWindow(dedup_from_);
   room.records -= std::ssize(entries);
   if (!entries.empty()) Append(log::RecordType::kDedupEntries, EncodeDedupEntries(entries), end);
 }

@@ -112,7 +112,7 @@ class Retention {
   int64_t appending_ = 0;
   // Where the search goes on: nothing needed lies below.
   LogPosition held_from_;
-  std::string dedup_from_;
+  DedupIndex::Walk dedup_from_;
   std::optional<CarriedChannels> channels_;
   ShardState::SnapshotPlace snapshots_from_;
   int64_t owed_ = 0;  // ShardState::look_ups_owed() when the search last went on

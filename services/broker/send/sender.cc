@@ -56,20 +56,21 @@ bool LooksMadeByLibrary(std::string_view message_id) {
 }
 
 // Whose repeats a dedup window looks for. A classic producer repeats over a new connection, which has no client id before its first heartbeat.
-ClientRef Repeater(const SendCommand& command, const std::string& client_id, std::string_view message_id) {
+Dedup::Repeater RepeaterOf(const SendCommand& command, std::string_view message_id) {
   if (command.is_classic) return {.client_id = command.producer_group};
-  return {.client_id = client_id, .chooses_ids = command.client.chooses_ids || !LooksMadeByLibrary(message_id)};
+  return {.client_id = command.client.client_id, .chooses_ids = command.client.chooses_ids || !LooksMadeByLibrary(message_id)};
 }
 
 // A mixed topic may get one message as several kinds, whose answers differ; and for another time it is another message.
 // Classic delays count from each arrival, so their edge has put what the producer asked for into `dedup_text`.
-std::string DedupDigest(const SendCommand& command, const NewMessage& message) {
-  std::string digest = absl::StrCat(message.record.md5(), message.dedup_text);
+void MakeDedupDigest(const SendCommand& command, const NewMessage& message, std::string& digest) {
+  digest.assign(message.record.md5()).append(message.dedup_text);
   if (command.type == sent_as::kLite) absl::StrAppend(&digest, "/in ", message.group_hash);
   if (command.type == sent_as::kTransaction) absl::StrAppend(&digest, "/half");
   if (command.type == sent_as::kDelay && !command.is_classic) absl::StrAppend(&digest, "/at ", message.delivery_ms);
-  return digest;
 }
+
+std::string_view BytesOfDedupKey(const DedupKey& key) { return {reinterpret_cast<const char*>(key.data()), key.size()}; }
 
 absl::Status ClientError(const ShardContext& context, const absl::Status& status) {
   if (absl::IsResourceExhausted(status)) {
@@ -120,6 +121,7 @@ absl::Status EnterChain(const ShardContext& context, const SendCommand& command)
 struct Sender::Batch {
   std::vector<SendOutcome> outcomes;
   std::vector<int64_t> numbers;  // of a run in channels: one for each outcome, which gets it in place of its offset
+  std::vector<std::pair<DedupKey, Placed>> keyed;  // of a run in a topic with a dedup window: one for each message
   size_t open = 0;
   uint64_t bytes = 0, repeats = 0;
   std::string topic, client;
@@ -174,6 +176,14 @@ struct Sender::Batch {
     for (SendOutcome& outcome : outcomes) {
       if (context.term == term) context.state.TakeBack({topic_id, outcome.queue}, outcome.offset);
       outcome.status = why;
+    }
+  }
+  // Of a run that is applied or refused. A repeat finds its keys in the index from now on.
+  void EndKeys(Dedup& dedup, uint32_t topic_id, LogPosition first) {
+    const absl::Status& status = outcomes.front().status;
+    for (auto& [key, placed] : keyed) {
+      placed.position.value += first.value;
+      dedup.End(topic_id, key, status.ok() ? absl::StatusOr<Placed>(placed) : status);
     }
   }
   void Answer(ShardContext& context) {
@@ -267,15 +277,27 @@ void Sender::Place(Topic& topic, SendCommand&& command, Done<std::vector<SendOut
     return std::move(done)(std::move(turn));
   }
   ChooseQueues(topic, command);
+  const std::vector<DedupKey> keys = DedupKeysOf(topic, command);
   Batch batch = MakeBatch(command, std::move(done));
-  if (topic.definition.dedup_window == absl::ZeroDuration() && FitsOneEntry(context_, command.messages.size(), batch.bytes + command.messages.size() * BytesForNumber(topic))) {
-    return AppendTogether(topic, command, std::move(batch));
+  const uint64_t body_bytes = batch.bytes + keys.size() * kDedupKeyBytes + command.messages.size() * BytesForNumber(topic);
+  if (FitsOneEntry(context_, command.messages.size(), body_bytes) && dedup_.BeginAll(topic, keys)) return AppendTogether(topic, command, keys, std::move(batch));
+  AppendOneByOne(topic, command, keys, std::make_shared<Batch>(std::move(batch)));
+}
+
+std::vector<DedupKey> Sender::DedupKeysOf(const Topic& topic, const SendCommand& command) const {
+  std::vector<DedupKey> keys;
+  if (topic.definition.dedup_window == absl::ZeroDuration()) return keys;
+  keys.reserve(command.messages.size());
+  std::string digest;
+  for (const NewMessage& message : command.messages) {
+    MakeDedupDigest(command, message, digest);
+    keys.push_back(dedup_.KeyOf(topic, RepeaterOf(command, message.message_id), message.message_id, digest));
   }
-  AppendOneByOne(topic, command, std::make_shared<Batch>(std::move(batch)));
+  return keys;
 }
 
 // For each message: one copy, from the request into the entry. No allocation, no callback, no reading of the clock.
-void Sender::AppendTogether(Topic& topic, SendCommand& command, Batch batch) {
+void Sender::AppendTogether(Topic& topic, SendCommand& command, std::span<const DedupKey> keys, Batch batch) {
   const uint32_t topic_id = topic.definition.topic_id;
   const int64_t store_ms = NextStoreTime(context_);
   topic.messages_in += command.messages.size();
@@ -284,12 +306,15 @@ void Sender::AppendTogether(Topic& topic, SendCommand& command, Batch batch) {
   if (batch.chain == nullptr || command.type != sent_as::kNormal) batch.outcomes.reserve(messages.size());
   absl::FixedArray<int64_t, 1024> offsets(messages.size());
   const size_t for_number = BytesForNumber(topic);
-  const auto size_of = [&](size_t i) { return messages[i].record.size() + for_number; };
+  const size_t for_key = keys.empty() ? 0 : kDedupKeyBytes;
+  const auto size_of = [&](size_t i) { return messages[i].record.size() + for_key + for_number; };
+  batch.keyed.reserve(keys.size());
   LogPosition in_run;
   for (size_t i = 0; i < messages.size(); ++i) {
     Queue& queue = *topic.queues[static_cast<size_t>(messages[i].queue)];
     offsets[i] = queue.projected++;
     if (for_number > 0) batch.numbers.push_back(context_.state.GiveNumber(queue, *messages[i].record.Parse(), offsets[i]));
+    if (for_key > 0) batch.keyed.emplace_back(keys[i], Placed{messages[i].queue, offsets[i], in_run, for_number > 0 ? batch.numbers.back() : kNoNumber});
     batch.AddToRun(messages[i], offsets[i], in_run);
     in_run.value += static_cast<int64_t>(log::kRecordHeaderBytes + size_of(i));
   }
@@ -299,18 +324,20 @@ void Sender::AppendTogether(Topic& topic, SendCommand& command, Batch batch) {
     if (i + kAhead < messages.size()) messages[i + kAhead].record.Prefetch();
     messages[i].record.CopyTo(record);
     PlaceMessage(record, topic_id, messages[i].queue, offsets[i], store_ms);
-    if (for_number > 0) AddNumber(record, messages[i].record.size(), numbers[i]);
+    if (for_key > 0) AddDedupKey(record, messages[i].record.size(), BytesOfDedupKey(keys[i]));
+    if (for_number > 0) AddNumber(record, messages[i].record.size() + for_key, numbers[i]);
   };
-  const log::RecordRun run{.type = log::RecordType::kMessage, .count = command.messages.size(), .body_bytes = batch.bytes + messages.size() * for_number, .size_of = size_of, .write = write};
-  context_.log->AppendRun(run, topic.definition.durability, log::AppendClass::kUser,
+  const log::RecordRun run{.type = log::RecordType::kMessage, .count = command.messages.size(), .body_bytes = batch.bytes + messages.size() * (for_key + for_number), .size_of = size_of, .write = write};
+  context_.log->AppendRun(run, keys.empty() ? topic.definition.durability : log::Durability::kSync, log::AppendClass::kUser,
                           [this, topic_id, term = context_.term, batch = std::move(batch)](const absl::StatusOr<log::RecordPlace>& first) mutable {
                             if (first.ok()) batch.Stored(context_, topic_id, first->position);
                             else batch.Refused(context_, topic_id, term, ClientError(context_, first.status()));
+                            batch.EndKeys(dedup_, topic_id, first.ok() ? first->position : LogPosition());
                             batch.Answer(context_);
                           });
 }
 
-void Sender::AppendOneByOne(Topic& topic, SendCommand& command, const std::shared_ptr<Batch>& batch) {
+void Sender::AppendOneByOne(Topic& topic, SendCommand& command, std::span<const DedupKey> keys, const std::shared_ptr<Batch>& batch) {
   batch->OpenOutcomes(command.messages);
   for (size_t i = 0; i < command.messages.size(); ++i) {
     const NewMessage& message = command.messages[i];
@@ -329,11 +356,11 @@ void Sender::AppendOneByOne(Topic& topic, SendCommand& command, const std::share
     };
     std::string record = message.record.Flat();
     const uint64_t bytes = record.size();
-    if (topic.definition.dedup_window > absl::ZeroDuration()) {
+    if (!keys.empty()) {
       const auto append = [&](std::string keyed, Dedup::Answer done) {
         Append(context_, topic, queue, std::move(keyed), log::Durability::kSync, std::move(done));
       };
-      AppendOnce(topic, Repeater(command, batch->client, batch->outcomes[i].message_id), batch->outcomes[i].message_id, DedupDigest(command, message), std::move(record), append,
+      AppendOnce(topic, keys[i], batch->outcomes[i].message_id, std::move(record), append,
                  [batch, settle, bytes](const absl::StatusOr<Placed>& placed, bool repeat) {
                    if (repeat) batch->CountRepeat(bytes);
                    settle(placed);
@@ -346,21 +373,17 @@ void Sender::AppendOneByOne(Topic& topic, SendCommand& command, const std::share
 
 bool Sender::IsRepeat(const Topic& topic, const SendCommand& command) const {
   if (topic.definition.dedup_window == absl::ZeroDuration()) return false;
-  return std::all_of(command.messages.begin(), command.messages.end(), [&](const NewMessage& message) {
-    return dedup_.Knows(topic, dedup_.KeyOf(topic, Repeater(command, command.client.client_id, message.message_id), message.message_id, DedupDigest(command, message)));
-  });
+  return std::ranges::all_of(DedupKeysOf(topic, command), [&](const DedupKey& key) { return dedup_.Knows(topic, key); });
 }
 
-void Sender::AppendOnce(const Topic& topic, const ClientRef& client, std::string_view message_id, const std::string& body_digest,
-                        std::string record, absl::FunctionRef<void(std::string record, Dedup::Answer done)> append,
+void Sender::AppendOnce(const Topic& topic, const DedupKey& key, std::string_view message_id, std::string record,
+                        absl::FunctionRef<void(std::string record, Dedup::Answer done)> append,
                         absl::AnyInvocable<void(const absl::StatusOr<Placed>&, bool repeat)> settle) {
   auto shared = std::make_shared<decltype(settle)>(std::move(settle));
-  const std::optional<DedupKey> key = dedup_.Begin(topic, client, message_id, body_digest,
-                                                   [shared](const absl::StatusOr<Placed>& placed) { (*shared)(placed, true); });
-  if (!key) return;
-  AddDedupKey(record, {reinterpret_cast<const char*>(key->data()), key->size()});
+  if (!dedup_.Begin(topic, key, message_id, [shared](const absl::StatusOr<Placed>& placed) { (*shared)(placed, true); })) return;
+  AddDedupKey(record, BytesOfDedupKey(key));
   // Answered when it is applied, so that a repeat finds it either here or in the index.
-  append(std::move(record), [this, shared, topic_id = topic.definition.topic_id, key = *key](const absl::StatusOr<Placed>& placed) {
+  append(std::move(record), [this, shared, topic_id = topic.definition.topic_id, key](const absl::StatusOr<Placed>& placed) {
     dedup_.End(topic_id, key, placed);
     (*shared)(placed, false);
   });
@@ -379,6 +402,7 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
   const uint64_t user = half && context_.state.format_version() >= kFormatWithSafeDefaults ? command.client.user_hash() : 0;
   if (half) producers_.Add(clients_.Touch(command.client, context_.NowMs()), command.topic, Producers::Because::kSentHalf);
   const HeldKind kind = half ? HeldKind::kHalf : HeldKind::kTimed;
+  const std::vector<DedupKey> keys = DedupKeysOf(topic, command);
   const auto batch = std::make_shared<Batch>(MakeBatch(command, std::move(done)));
   batch->OpenOutcomes(command.messages);
   for (size_t i = 0; i < command.messages.size(); ++i) {
@@ -405,13 +429,12 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
       batch->Settle(context_, outcome);
     };
     const auto append = [&](std::string record, Dedup::Answer placed) { Hold(context_, topic, kind, due_ms, std::move(record), std::move(placed), choice); };
-    if (topic.definition.dedup_window == absl::ZeroDuration()) {
+    if (keys.empty()) {
       append(std::move(flat), settle);
       continue;
     }
     const uint64_t bytes = message.record.size();
-    const std::string digest = DedupDigest(command, message);
-    AppendOnce(topic, Repeater(command, batch->client, batch->outcomes[i].message_id), batch->outcomes[i].message_id, digest, std::move(flat), append,
+    AppendOnce(topic, keys[i], batch->outcomes[i].message_id, std::move(flat), append,
                [batch, settle, bytes](const absl::StatusOr<Placed>& placed, bool repeat) {
                  if (repeat) batch->CountRepeat(bytes);
                  settle(placed);
@@ -428,6 +451,7 @@ void Sender::Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t du
   held.due_ms = std::max<int64_t>(due_ms, 0);
   held.message = record;
   held.dated = true;
+  held.by_topic = context.state.format_version() >= kFormatWithSafeDefaults;
   context.log->Append(log::RecordType::kHeldMessage, EncodeHeldMessage(held), log::Durability::kSync, log::AppendClass::kUser,
                        [&context, id_at_zero = IdOfHeld(held, {}), done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
                          if (!place.ok()) return std::move(done)(ClientError(context, place.status()));

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -58,9 +59,12 @@ class Sender {
   // What was admitted goes into its queues, if the topic takes such messages and has room.
   void Place(Topic& topic, SendCommand&& command, Done<std::vector<SendOutcome>> done);
   // Two ways for messages that have their queues. The usual one: they are one run of records, for which the log has room.
-  void AppendTogether(Topic& topic, SendCommand& command, Batch batch);
-  // With a dedup window, or if the log may take only some.
-  void AppendOneByOne(Topic& topic, SendCommand& command, const std::shared_ptr<Batch>& batch);
+  // With a dedup window, `keys` has one for each message.
+  void AppendTogether(Topic& topic, SendCommand& command, std::span<const DedupKey> keys, Batch batch);
+  // If some are repeats, or if the log may take only some.
+  void AppendOneByOne(Topic& topic, SendCommand& command, std::span<const DedupKey> keys, const std::shared_ptr<Batch>& batch);
+  // Returns none if the topic has no dedup window.
+  std::vector<DedupKey> DedupKeysOf(const Topic& topic, const SendCommand& command) const;
   // Delayed messages and half messages: they wait in the log before they come into a queue. Answered when durable, whatever the topic says.
   void SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOutcome>> done);
   // All its messages are stored already, so it needs no room.
@@ -68,7 +72,7 @@ class Sender {
   static Batch MakeBatch(SendCommand& command, Done<std::vector<SendOutcome>> done);
 
   // In a topic with a dedup window: `append` brings the record into the log (durable), unless it is a `repeat` of one that is there.
-  void AppendOnce(const Topic& topic, const ClientRef& client, std::string_view message_id, const std::string& body_digest, std::string record,
+  void AppendOnce(const Topic& topic, const DedupKey& key, std::string_view message_id, std::string record,
                   absl::FunctionRef<void(std::string record, Dedup::Answer done)> append,
                   absl::AnyInvocable<void(const absl::StatusOr<Placed>&, bool repeat)> settle);
 

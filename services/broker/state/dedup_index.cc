@@ -1,6 +1,9 @@
 #include "services/broker/state/dedup_index.h"
 
+#include <algorithm>
 #include <cstring>
+#include <ranges>
+#include <span>
 
 #include "services/broker/state/slice_bounds.h"
 #include "services/index/store/codec.h"
@@ -43,18 +46,35 @@ std::string PositionRow(const DedupEntry& entry) {
 
 LogPosition PositionIn(std::string_view row) { return LogPosition{static_cast<int64_t>(index::ReadBigEndian64(row.substr(kByPosition.size())))}; }
 
-// What the row says, if it still counts.
-std::optional<DedupEntry> EntryOf(const DedupIndex& index, std::string_view row) {
+}  // namespace
+
+std::optional<DedupEntry> DedupIndex::EntryOf(std::string_view row) const {
   if (row.size() != kByPositionBytes) return std::nullopt;
-  const uint32_t topic_id = index::ReadBigEndian32(row.substr(10));
-  std::optional<DedupEntry> entry = index.Find(topic_id, KeyFrom(row.substr(14)));
-  if (entry && entry->position.value != static_cast<int64_t>(index::ReadBigEndian64(row.substr(2)))) entry.reset();
+  std::optional<DedupEntry> entry = FindSingle(index::ReadBigEndian32(row.substr(10)), KeyFrom(row.substr(14)));
+  if (entry && entry->position != PositionIn(row)) entry.reset();
   return entry;
 }
 
-}  // namespace
+void DedupIndex::EndEntry(uint32_t format_version, index::KvBatch& batch) {
+  if (!std::ranges::is_sorted(added_, {}, &DedupEntry::topic_id)) std::ranges::stable_sort(added_, {}, &DedupEntry::topic_id);
+  const auto same_topic = [](const DedupEntry& a, const DedupEntry& b) { return a.topic_id == b.topic_id; };
+  for (const auto of_topic : added_ | std::views::chunk_by(same_topic)) {
+    for (const auto run : of_topic | std::views::chunk(DedupRuns::kMostInRun)) {
+      if (format_version >= kFormatWithSafeDefaults && runs_.Add(std::span(run), batch)) continue;
+      for (const DedupEntry& entry : run) PutSingle(entry, batch);
+    }
+  }
+  added_.clear();
+}
 
-void DedupIndex::Put(index::KvBatch& batch, const DedupEntry& entry) {
+// A message of the same entry of the log is put later, and a run with a later message wins in Find().
+void DedupIndex::PutCarried(const DedupEntry& entry, index::KvBatch& batch) {
+  const std::optional<DedupEntry> known = FindSingle(entry.topic_id, entry.key);
+  if (!known || known->store_time_ms <= entry.store_time_ms) PutSingle(entry, batch);
+}
+
+void DedupIndex::PutSingle(const DedupEntry& entry, index::KvBatch& batch) {
+  singles_below_ = std::max(singles_below_, LogPosition{entry.position.value + 1});
   std::string value;
   index::ByteWriter writer(value);
   writer.I64(entry.position.value);
@@ -65,7 +85,15 @@ void DedupIndex::Put(index::KvBatch& batch, const DedupEntry& entry) {
   batch.Put(PositionRow(entry), "");
 }
 
+bool DedupIndex::has_singles() const { return PositionIn(oldest_) < singles_below_; }
+
 std::optional<DedupEntry> DedupIndex::Find(uint32_t topic_id, const DedupKey& key) const {
+  const std::optional<DedupEntry> in_run = runs_.Find(topic_id, key), single = FindSingle(topic_id, key);
+  return single && (!in_run || in_run->store_time_ms <= single->store_time_ms) ? single : in_run;
+}
+
+std::optional<DedupEntry> DedupIndex::FindSingle(uint32_t topic_id, const DedupKey& key) const {
+  if (!has_singles()) return std::nullopt;
   const std::optional<std::string> value = kv_.Get(KeyRow(topic_id, key));
   if (!value) return std::nullopt;
   index::ByteReader reader(*value);
@@ -82,27 +110,45 @@ std::optional<DedupEntry> DedupIndex::Find(uint32_t topic_id, const DedupKey& ke
 
 std::string DedupIndex::StartOf(LogPosition position) { return PositionRow(position); }
 
-std::vector<DedupEntry> DedupIndex::NextBelow(std::string& from, LogPosition to, size_t max, absl::FunctionRef<bool(const DedupEntry&)> wanted) const {
-  const LogPosition first = PositionIn(from);
-  if (first >= to) return {};
-  const std::string end = PositionRow(EndOfSlice(first, to));
+DedupIndex::Walk::Walk(LogPosition begin, LogPosition end) : singles_(StartOf(begin)), runs_{.begin = begin, .end = end} {}
+
+std::vector<DedupEntry> DedupIndex::Next(Walk& walk, size_t max, Test wanted) const {
   std::vector<DedupEntry> entries;
-  const auto it = kv_.Scan(from, end);
+  const LogPosition first = PositionIn(walk.singles_);
+  if (first >= walk.runs_.end || !has_singles()) {
+    entries = runs_.Next(walk.runs_, max);
+    std::erase_if(entries, [&](const DedupEntry& entry) {
+      if (!wanted(entry)) return true;
+      const std::optional<DedupEntry> carried = FindSingle(entry.topic_id, entry.key);
+      return carried && carried->store_time_ms >= entry.store_time_ms;
+    });
+    walk.singles_ = StartOf(walk.runs_.end);
+    return entries;
+  }
+  const std::string end = PositionRow(EndOfSlice(first, walk.runs_.end));
+  const auto it = kv_.Scan(walk.singles_, end);
   for (; it->Valid() && max > 0; it->Next(), --max) {
-    std::optional<DedupEntry> entry = EntryOf(*this, it->key());
+    std::optional<DedupEntry> entry = EntryOf(it->key());
     if (entry && wanted(*entry)) entries.push_back(*entry);
   }
-  from = it->Valid() && it->key().size() == kByPositionBytes ? std::string(it->key()) : end;
+  walk.singles_ = it->Valid() && it->key().size() == kByPositionBytes ? std::string(it->key()) : end;
   return entries;
 }
 
-void DedupIndex::Load(LogPosition end) {
+void DedupIndex::Load(LogPosition end, DedupIndex* loaded) {
   const auto it = kv_.Scan(StartOf({}), StartOf(end));
   oldest_ = it->Valid() && it->key().size() == kByPositionBytes ? std::string(it->key()) : StartOf(end);
+  singles_below_ = end;
   walk_.clear();
+  added_.clear();
+  loaded != nullptr ? runs_.TakeOver(loaded->runs_) : runs_.Load();
 }
 
-size_t DedupIndex::Expire(size_t slice, LogPosition end, absl::FunctionRef<bool(const DedupEntry&)> is_over, index::KvBatch& batch) {
+size_t DedupIndex::ExpireSingles(size_t slice, LogPosition end, Test is_over, index::KvBatch& batch) {
+  if (!has_singles()) {
+    oldest_ = StartOf(end);
+    walk_.clear();
+  }
   if (walk_.empty()) {
     if (PositionIn(oldest_) >= end) return 0;
     walk_ = oldest_;
@@ -114,7 +160,7 @@ size_t DedupIndex::Expire(size_t slice, LogPosition end, absl::FunctionRef<bool(
   const auto it = kv_.Scan(walk_, to_row);
   for (; it->Valid() && rows < slice; it->Next(), ++rows) {
     if (all_removed_ && it->key().size() == kByPositionBytes) oldest_ = it->key();
-    const std::optional<DedupEntry> entry = EntryOf(*this, it->key());
+    const std::optional<DedupEntry> entry = EntryOf(it->key());
     if (entry && !is_over(*entry)) {
       all_removed_ = false;
       continue;

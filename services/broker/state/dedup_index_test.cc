@@ -30,22 +30,22 @@ class DedupIndexTest : public testing::Test {
  protected:
   void Put(const DedupEntry& entry) {
     index::KvBatch batch;
-    DedupIndex::Put(batch, entry);
+    dedup.PutCarried(entry, batch);
     kv.Write(batch);
   }
   bool Expire(size_t slice, absl::FunctionRef<bool(const DedupEntry&)> is_over) {
     index::KvBatch batch;
-    const bool some = dedup.Expire(slice, LogPosition{1000}, is_over, batch) > 0;
+    const bool some = dedup.ExpireSingles(slice, LogPosition{1000}, is_over, batch) > 0;
     kv.Write(batch);
     return some;
   }
   std::vector<DedupEntry> Below(LogPosition to, size_t max) const {
-    std::string from = DedupIndex::StartOf({});
-    return dedup.NextBelow(from, to, max, All);
+    DedupIndex::Walk walk({}, to);
+    return dedup.Next(walk, max, All);
   }
   static bool All(const DedupEntry&) { return true; }
   index::MemKv kv;
-  DedupIndex dedup{kv};
+  DedupIndex dedup{kv, /*memory_bytes=*/0};
 };
 
 TEST_F(DedupIndexTest, WhatWasPutIsFoundUnderItsTopicAndKey) {

@@ -187,8 +187,13 @@ void AddSendingUser(std::string& record, uint64_t user) {
 }
 
 void AddDedupKey(std::string& record, std::string_view key) {
-  AddFlag(record, kHasDedupKey);
-  record.append(key.substr(0, kDedupKeyBytes));
+  record.resize(record.size() + kDedupKeyBytes);
+  AddDedupKey(record.data(), record.size() - kDedupKeyBytes, key);
+}
+
+void AddDedupKey(char* record, size_t bytes, std::string_view key) {
+  Store<uint16_t>(record, kFlagsAt, static_cast<uint16_t>(Load<uint16_t>({record, bytes}, kFlagsAt) | kHasDedupKey));
+  key.copy(record + bytes, kDedupKeyBytes);
 }
 
 void AddNumber(std::string& record, int64_t number) {

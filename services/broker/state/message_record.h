@@ -66,6 +66,8 @@ inline constexpr size_t kDedupKeyBytes = 16;
 void AddSender(std::string& record, uint64_t sender);
 void AddSendingUser(std::string& record, uint64_t user);
 void AddDedupKey(std::string& record, std::string_view key);
+// The same for a record of `bytes` that has room for kDedupKeyBytes more.
+void AddDedupKey(char* record, size_t bytes, std::string_view key);
 // After all else, to a record of `bytes` that has room for kChannelNumberBytes more.
 inline constexpr size_t kChannelNumberBytes = sizeof(int64_t);
 void AddNumber(char* record, size_t bytes, int64_t number);

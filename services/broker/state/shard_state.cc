@@ -45,7 +45,8 @@ absl::Status ShardState::Load(ShardState* loaded) {
     sighting_at_ = stored.position;
   }
   FULMAR_RETURN_IF_ERROR(LoadDrains());
-  dedup_.Load(applied_.position);
+  dedup_.Load(applied_.position, loaded != nullptr ? &loaded->dedup_ : nullptr);
+  FULMAR_RETURN_IF_ERROR(kv_.damage());
   FULMAR_RETURN_IF_ERROR(held_.Load());
   FULMAR_RETURN_IF_ERROR(keys_of_messages_.Load());
   FULMAR_RETURN_IF_ERROR(deleted_topic_rows_.Load());
@@ -183,7 +184,6 @@ void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
   if (!entry.records.empty()) added_.log_bytes += entry.end.value - entry.records.front().position.value;
   batch_.Clear();
   touched_.clear();
-  new_dedup_.clear();
   last_queue_ = nullptr;
   for (size_t i = 0; i < entry.records.size(); ++i) {
     if (i + kPrefetchedRecords < entry.records.size()) PrefetchEnds(entry.records[i + kPrefetchedRecords].body.view());
@@ -197,9 +197,10 @@ void ShardState::Apply(const log::AppliedEntry& entry, Changes& changes) {
   }
   for (Queue* queue : touched_) ReportDamage(WriteGroups(*queue));
   ReportDamage(entries_.Finish());
+  held_.Finish(batch_);
   channels_.EndEntry(entry.end, format_version(), batch_);
   if (!damage().ok()) return changes.Clear();
-  held_.Finish(batch_);
+  dedup_.EndEntry(format_version(), batch_);
   keys_of_messages_.EndEntry(absl::ToUnixMillis(entry.time), batch_);
   for (Queue* queue : touched_) {
     index::QueueIndex::PutCounters(batch_, queue->id, queue->counters, queue->newest_record);
@@ -336,7 +337,8 @@ absl::Status ShardState::ApplyHeldMessage(const log::AppliedRecord& record, Chan
 
 absl::Status ShardState::ApplyHeldReleased(const log::AppliedRecord& record, Changes& changes) {
   FULMAR_ASSIGN_OR_RETURN(const HeldReleased released, DecodeHeldReleased(record.body.view()));
-  held_.ApplyReleased(record.position, released, batch_);
+  held_.ApplyReleased(record.position, released);
+  if (released.packed) entries_.PackHeld();
   AddEntry({released.topic_id, released.queue},
            {.offset = released.offset,
             .position = record.position,
@@ -365,20 +367,14 @@ absl::Status ShardState::ApplyHeldUpdated(const log::AppliedRecord& record, Chan
   DedupEntry entry{.topic_id = message.topic_id, .queue = place.first, .offset = place.second,
                    .store_time_ms = message.store_time_ms, .position = position};
   std::copy_n(message.dedup_key.begin(), entry.key.size(), entry.key.begin());
-  DedupIndex::Put(batch_, entry);
-  new_dedup_.emplace(entry.topic_id, entry.key);
+  dedup_.Add(entry);
   ++added_.dedup_keys;
 }
 
 absl::Status ShardState::ApplyDedupEntries(const log::AppliedRecord& record) {
   FULMAR_ASSIGN_OR_RETURN(const std::vector<DedupEntry> entries, DecodeDedupEntries(record.body.view(), record.position));
   added_.dedup_copies += std::ssize(entries);
-  for (const DedupEntry& entry : entries) {
-    // Said again as it was then: a message that came after its window may have taken its place meanwhile.
-    if (new_dedup_.contains({entry.topic_id, entry.key})) continue;
-    const std::optional<DedupEntry> known = dedup_.Find(entry.topic_id, entry.key);
-    if (!known || known->store_time_ms <= entry.store_time_ms) DedupIndex::Put(batch_, entry);
-  }
+  for (const DedupEntry& entry : entries) dedup_.PutCarried(entry, batch_);
   return absl::OkStatus();
 }
 
@@ -388,13 +384,14 @@ bool ShardState::InDedupWindow(const DedupEntry& entry, int64_t now_ms) const {
          now_ms - entry.store_time_ms < absl::ToInt64Milliseconds(topic->second->definition.dedup_window);
 }
 
-std::vector<DedupEntry> ShardState::NextInDedupWindow(std::string& from, LogPosition to) const {
-  return dedup_.NextBelow(from, to, kLookUpsPerSlice, [this](const DedupEntry& entry) { return InDedupWindow(entry, newest_store_ms_); });
+std::vector<DedupEntry> ShardState::NextInDedupWindow(DedupIndex::Walk& walk) const {
+  return dedup_.Next(walk, kLookUpsPerSlice, [this](const DedupEntry& entry) { return InDedupWindow(entry, newest_store_ms_); });
 }
 
-size_t ShardState::ExpireDedup(size_t slice, int64_t now_ms) {
+size_t ShardState::ExpireDedup(DedupRows kind, size_t slice, int64_t now_ms) {
   batch_.Clear();
-  const size_t rows = dedup_.Expire(slice, applied_.position, [&](const DedupEntry& entry) { return !InDedupWindow(entry, now_ms); }, batch_);
+  const auto is_over = [&](const DedupEntry& entry) { return !InDedupWindow(entry, now_ms); };
+  const size_t rows = kind == DedupRows::kRuns ? dedup_.ExpireRuns(slice, is_over, batch_) : dedup_.ExpireSingles(slice, applied_.position, is_over, batch_);
   if (!batch_.empty()) kv_.Write(batch_);
   return rows;
 }

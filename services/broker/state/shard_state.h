@@ -163,8 +163,8 @@ struct Changes {
 // Owns: nothing on disk. Borrows: the store. Threads: the shard.
 class ShardState {
  public:
-  explicit ShardState(index::KvStore& kv, int64_t block_offsets = index::GroupIndex::kBlockOffsets)
-      : kv_(kv), index_(kv, *this), group_index_(kv, block_offsets), dedup_(kv), held_(kv), keys_of_messages_(kv) {}
+  explicit ShardState(index::KvStore& kv, int64_t block_offsets = index::GroupIndex::kBlockOffsets, size_t dedup_table_bytes = SIZE_MAX)
+      : kv_(kv), index_(kv, *this), group_index_(kv, block_offsets), dedup_(kv, dedup_table_bytes), held_(kv), keys_of_messages_(kv) {}
 
   // Whose progress in which queue.
   struct ProgressId {
@@ -254,11 +254,12 @@ class ShardState {
   int64_t GiveNumber(Queue& queue, const MessageView& message, int64_t offset);
   const DedupIndex& dedup() const { return dedup_; }
   // Removes a slice of the entries whose window is over. Not said by the log: until all are gone, equal logs may differ in them.
-  size_t ExpireDedup(size_t slice, int64_t now_ms);  // returns how many rows it has looked at
+  enum class DedupRows : uint8_t { kRuns, kSingles };
+  size_t ExpireDedup(DedupRows kind, size_t slice, int64_t now_ms);  // returns how many rows it has looked at
   // New keys and carried ones: each leaves a row that ExpireDedup() must remove.
   int64_t dedup_rows_applied() const { return added_.dedup_keys + added_.dedup_copies; }
-  // One slice of DedupIndex::NextBelow(), with the entries whose window is not over.
-  std::vector<DedupEntry> NextInDedupWindow(std::string& from, LogPosition to) const;
+  // One slice of DedupIndex::Next(), with the entries whose window is not over.
+  std::vector<DedupEntry> NextInDedupWindow(DedupIndex::Walk& walk) const;
   const log::AppliedPoint& applied() const { return applied_; }
   // What the log has stored of the offset service, and the position that the service is to store of the log.
   const index::Sighting& sighting() const { return sighting_; }
@@ -387,8 +388,7 @@ class ShardState {
   index::GroupIndex group_index_;
   std::vector<index::QueueId> with_long_rings_;  // RecentEntries::Lengthen()
   DedupIndex dedup_;
-  int64_t newest_store_ms_ = 0;                                    // of the messages applied by this process
-  absl::flat_hash_set<std::pair<uint32_t, DedupKey>> new_dedup_;  // of the entry that is being applied
+  int64_t newest_store_ms_ = 0;  // of the messages applied by this process
   HeldMessages held_;
   index::KeyIndex keys_of_messages_;  // lookup_keys.h
   log::AppliedPoint applied_;

@@ -167,6 +167,33 @@ TEST_F(ShardDedupTest, ARepeatInTheSameRequestIsStoredOnce) {
   EXPECT_EQ(world.Drain("d", "g").size(), 1u);
 }
 
+TEST_F(ShardDedupTest, BatchesThatOverlapAreAnsweredAlikeAndStoredOnceWithAnyMemory) {
+  const auto batch_of = [this](int first, int end) {
+    SendCommand command = Command(absl::StrCat(first), "a");
+    for (int id = first + 1; id < end; ++id) command.messages.push_back(Command(absl::StrCat(id), "a").messages.front());
+    return command;
+  };
+  int from = 0;
+  for (const size_t memory_bytes : {size_t{0}, size_t{1} << 20}) {
+    world.options.dedup_table_bytes = memory_bytes;
+    world.Start();
+    Answer first, meanwhile, later;
+    SendLater(first, batch_of(from + 50, from + 200));
+    SendLater(meanwhile, batch_of(from, from + 100));
+    world.scheduler.RunFor(absl::Seconds(1));
+    world.Kill();
+    world.Start();
+    SendLater(later, batch_of(from, from + 250));
+    const std::vector<SendOutcome> all = world.Await(later).value();
+
+    for (size_t i = 0; i < 150; ++i) EXPECT_TRUE(Alike(first.value()->at(i), all[50 + i]));
+    for (size_t i = 0; i < 100; ++i) EXPECT_TRUE(Alike(meanwhile.value()->at(i), all[i]));
+    EXPECT_EQ(world.Drain("d", "g").size(), 250u);
+    world.Stop();
+    from += 250;
+  }
+}
+
 TEST_F(ShardDedupTest, WhatWasRefusedMayBeSentAgain) {
   world.Start();
   Send("0", "x");
@@ -229,7 +256,7 @@ TEST_F(ShardDedupTest, EntriesLeaveTheIndexAfterTheirWindow) {
     return count;
   };
   for (int i = 0; i < 100; ++i) Send(absl::StrCat(i), "x");
-  EXPECT_EQ(rows(), 200u);
+  EXPECT_EQ(rows(), 100u);
   world.scheduler.RunFor(absl::Minutes(11));
   EXPECT_EQ(rows(), 0u);
 }

@@ -20,7 +20,7 @@ struct Share {
   int copies = 1;
 
   [[nodiscard]] int64_t need() const { return *bytes * copies; }
-  [[nodiscard]] bool can_shrink() const { return *bytes / 2 >= least; }
+  [[nodiscard]] bool can_shrink() const { return *bytes > 0 && *bytes / 2 >= least; }
   [[nodiscard]] std::string Text() const {
     return absl::StrCat(key, copies == 1 ? "" : " (twice)", " ", *bytes >> 20, " MiB");
   }
@@ -43,6 +43,8 @@ std::vector<Share> SharesOf(KeptLogs logs, ProcessOptions& options) {
     add("broker.index.memtable_bytes", own.index_memtable_bytes, usual.index_memtable_bytes, 2_MiB, kMemtables);
     add("broker.index.block_cache_bytes", own.index_block_cache_bytes, usual.index_block_cache_bytes, 2_MiB);
     if (!own.tier_location.empty()) add("broker.tier.cache_bytes", own.tier_cache_bytes, usual.tier_cache_bytes, 4_MiB);
+    shares.push_back({"waiting work", &options.shard_memory.waiting_work_bytes, 4_MiB});
+    shares.push_back({"dedup tables", &options.shard_memory.dedup_table_bytes, 0});
   }
   if (logs.offset) {
     OffsetOptions& own = options.offset;
@@ -62,6 +64,9 @@ std::string TextOf(const std::vector<Share>& shares) {
 absl::StatusOr<std::string> FitIntoMemory(int64_t limit_bytes, KeptLogs logs, ProcessOptions& options) {
   constexpr int64_t kOwnBytes = 32_MiB;  // of a server without work
   options.server.client_memory_bytes = static_cast<int64_t>(ClientMemoryBytes(options.server, limit_bytes));
+  options.shard_memory.waiting_work_bytes = limit_bytes / 8;
+  // A start reads the keys of all dedup tables, which takes a second or two for the 22 million of the largest size.
+  options.shard_memory.dedup_table_bytes = std::min<int64_t>(limit_bytes / 16, 128_MiB);
   const std::vector<Share> shares = SharesOf(logs, options);
   std::vector<Share> shrunk;
   for (;;) {

@@ -16,8 +16,8 @@ struct KeptLogs {
   bool offset = false;
 };
 
-// Makes the caches, the buffers and the clients' memory fit into `limit_bytes`, by halving those that have their
-// default size. Returns the keys that it has changed with their new values, or "".
+// Gives the clients and the shard their shares of `limit_bytes`. Makes these, the caches and the buffers fit into it,
+// by halving those that have their default size. Returns the keys that it has changed with their new values, or "".
 // Errors: FailedPrecondition, with the settings that do not fit.
 absl::StatusOr<std::string> FitIntoMemory(int64_t limit_bytes, KeptLogs logs, ProcessOptions& options);
 

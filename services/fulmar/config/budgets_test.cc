@@ -18,6 +18,8 @@ TEST(BudgetsTest, TheDefaultsStayInTheMemoryOfTheChart) {
   EXPECT_EQ(FitIntoMemory(512_MiB, kBothLogs, options).value_or("an error"), "");
 
   EXPECT_EQ(options.server.client_memory_bytes, 128_MiB);
+  EXPECT_EQ(options.shard_memory.waiting_work_bytes, 64_MiB);
+  EXPECT_EQ(options.shard_memory.dedup_table_bytes, 32_MiB);
   EXPECT_EQ(options.broker.log_cache_bytes, BrokerOptions().log_cache_bytes);
 }
 
@@ -32,7 +34,8 @@ TEST(BudgetsTest, InLittleMemoryOnlyTheDefaultsShrink) {
   EXPECT_EQ(options.broker.log_cache_bytes, 40_MiB);
   const BrokerOptions& broker = options.broker;
   EXPECT_LE(options.server.client_memory_bytes + broker.log_cache_bytes + broker.log_max_pending_bytes +
-                2 * broker.index_memtable_bytes + broker.index_block_cache_bytes,
+                2 * broker.index_memtable_bytes + broker.index_block_cache_bytes +
+                options.shard_memory.waiting_work_bytes + options.shard_memory.dedup_table_bytes,
             128_MiB);
 }
 

@@ -347,6 +347,11 @@ struct ProcessOptions {
   OffsetOptions offset;
   ArchiveOptions archive;
   MirrorOptions mirror;
+  // These have no key. They follow the memory that the process may use (FitIntoMemory()).
+  struct {
+    int64_t waiting_work_bytes = 1024_MiB;
+    int64_t dedup_table_bytes = 128_MiB;
+  } shard_memory;
 
   void Join(common::OptionSet& set) {
     server.Join(set);

@@ -106,6 +106,8 @@ broker::ShardOptions ShardOptionsOf(const ProcessOptions& options) {
   out.min_retry_delay = in.receive_min_retry_delay;
   out.max_parked_receives = in.receive_max_parked;
   out.max_in_flight_per_group = in.receive_max_in_flight_per_group;
+  out.waiting_work_bytes = options.shard_memory.waiting_work_bytes;
+  out.dedup_table_bytes = static_cast<size_t>(options.shard_memory.dedup_table_bytes);
   out.delay_levels = in.delay_levels.delays();
   out.priority_age_step = in.receive_priority_age_step;
   const auto quota = [](int64_t messages, int64_t bytes) {

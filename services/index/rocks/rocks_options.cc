@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "rocksdb/cache.h"
 #include "rocksdb/env.h"
+#include "rocksdb/filter_policy.h"
 #include "rocksdb/listener.h"
 #include "rocksdb/slice_transform.h"
 #include "rocksdb/sst_file_manager.h"
@@ -43,6 +44,9 @@ class QueuePrefix : public rocksdb::SliceTransform {
     if (key == kAppliedKey || (key.size() == kQueueEntryPrefixBytes && (key[0] == 'c' || key[0] == kNewestInGroupKind))) return key.size();
     // Held messages mostly come, and fall due, in the order of their keys.
     if (key.starts_with("w") && (key.size() == 2 || key.size() == 2 + sizeof(uint64_t) || key.size() == 2 + 2 * sizeof(uint64_t))) return 2;
+    // The lane of a topic has hints of its own, and so have its counts.
+    constexpr size_t kLaneBytes = 2 + sizeof(uint32_t);
+    if (key.starts_with("w") && (key.size() == kLaneBytes || key.size() == kLaneBytes + 2 * sizeof(uint64_t))) return kLaneBytes;
     return key.size() == 2 + sizeof(uint64_t) && key.starts_with("mo") ? 2 : 0;
   }
 };
@@ -93,6 +97,19 @@ void SpareTheDisk(rocksdb::Options& rocks) {
                                                           /*delete_existing_trash=*/false, /*status=*/nullptr, kMostTrash, kDeletedBytesAtOnce));
 }
 
+// Dedup keys, the ledger, channels and a group's first progress ask mostly for keys that are not there. Without a filter, each such question searches
+// every memtable and reads a block of every level.
+void FilterAbsentKeys(rocksdb::Options& rocks, rocksdb::BlockBasedTableOptions& table) {
+  rocks.memtable_whole_key_filtering = true;
+  rocks.memtable_prefix_bloom_size_ratio = 0.02;  // part of the memtable's size, and 10 bits for a row of 60 bytes
+  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));  // 1 % of the absent keys pass
+  // A whole table's filter or index can be larger than a shard of the cache, and would then be read again for each key. So both come in pieces of 4 KiB.
+  table.partition_filters = true;
+  table.index_type = rocksdb::BlockBasedTableOptions::kTwoLevelIndexSearch;
+  table.metadata_cache_options.top_level_index_pinning = rocksdb::PinningTier::kAll;
+  table.metadata_cache_options.partition_pinning = rocksdb::PinningTier::kNone;  // Level 0 has no limit, but the cache must have one.
+}
+
 }  // namespace
 
 rocksdb::Options MakeRocksOptions(const RocksKvOptions& options) {
@@ -137,6 +154,7 @@ rocksdb::Options MakeRocksOptions(const RocksKvOptions& options) {
   table.cache_index_and_filter_blocks = true;  // so that the cache's size is a bound
   table.pin_l0_filter_and_index_blocks_in_cache = true;
   table.format_version = 5;
+  FilterAbsentKeys(rocks, table);
   rocks.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
 
   rocks.stats_dump_period_sec = 0;

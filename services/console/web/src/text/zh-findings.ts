@@ -86,11 +86,11 @@ export const findings: Record<string, [string, string]> = {
   ],
   too_many_out: [
     "消费者未确认的消息已达上限，因此收不到 {topic} 的新消息。",
-    "请更快地确认消息，或调高 `broker.receive.max_in_flight_per_group`。",
+    "请更快地确认消息，或调高 `broker.receive.max_in_flight_per_group`。若未确认的消息少于该值，说明分片用于待处理消息的内存已用尽，请为服务器增加内存。",
   ],
   too_many_retries: [
-    "{topic} 中等待重试的消息过多，消费者组因此收不到新消息。",
-    "请修复消费者，或调高 `broker.receive.max_in_flight_per_group`；等待重试的消息最多可达该值的十倍。",
+    "{topic} 中等待重试的消息过多，消费者组因此收不到新消息。它已用尽分片待处理消息内存中自己的份额，或已达到 `broker.receive.max_in_flight_per_group` 的十倍。",
+    "请修复消费者。重试会继续，其他消费者组也不受影响。服务器内存越多，可等待的消息越多。",
   ],
   suspect: [
     "有消费者在处理 {topic} 的某条消息时消失。下一个处理它的消费者在此期间收不到其他消息。",
