@@ -1,10 +1,10 @@
-"""`fulmar-bench end-to-end` at low rates: what it counts must be what the server has done."""
+"""The benchmarks at small sizes: what they count must be what the server has done."""
 
 import json
 import subprocess
 
 from archive import load_program
-from harness import SLOWNESS, case, check, same
+from harness import ROOT, SLOWNESS, case, check, same
 from replicas import Cluster
 from streams import Consumer, batch, store
 from subscriptions import balance
@@ -65,3 +65,46 @@ def _(context):
         sent += json.loads(done.stdout)["total_sent"]
 
         same(balance(cluster.registry), {"offered": sent, "acknowledged": sent})
+
+
+def features(context, *flags, load=None, status=0):
+    """Returns the rows by their names, and the targets."""
+    places = ["--bin", context.bin, "--older", context.bin, "--load", load or load_program(context)]
+    command = [ROOT / "tools/bench/features", *places, "--out", context.dir / "report", "--scale=0.002", *flags]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=1200, check=False)
+    same(done.returncode, status, [line for line in done.stderr.splitlines() if "µs each" not in line])
+    (run,) = json.loads((context.dir / "report.json").read_text())["runs"]
+    return {row["name"]: row for row in run["rows"]}, run["targets"]
+
+
+for interfaces in ("official|library", "stream|classic", "http|fulmarctl"):
+
+    @case(f"bench: each row of the features does its work, over {interfaces.replace('|', ' and ')}", sanitized=False)
+    def _(context, interfaces=interfaces):
+        rows, targets = features(context, f"--rows=/ ({interfaces})$")
+
+        worst = [row["worst"] for row in rows.values()]
+        same(worst, sorted(worst, reverse=True), "the order of the rows")
+        check(all(row["worst"] > 0 or "cgroup" in row["skipped"] for row in rows.values()), rows)
+        check(targets and all(target["values"] or "cgroup" in target["note"] for target in targets), targets)
+
+
+@case("bench: a row that miscounts or runs out of time fails, and the others go on", sanitized=False)
+def _(context):
+    faulty = f"""#!/bin/sh
+case "$*" in
+  *consume*--via=library*) echo '{{"messages": 1}}' ;;
+  *consume*--via=stream*) exec sleep 60 ;;
+  *) exec "{load_program(context)}" "$@" ;;
+esac
+"""
+    load = context.write_script("faulty-load", faulty)
+
+    rows, _ = features(context, "--rows=^plain / (stream|library|http)", "--seconds=10", load=load, status=1)
+
+    failures = [(name, row.get("failure")) for name, row in rows.items()]
+    wanted = ["out of time after 10 s", "messages received: 1 instead of 40", None]
+    same(failures, list(zip(["plain / stream", "plain / library", "plain / http"], wanted, strict=True)))
+    report = context.dir / "report.json"
+    beside = subprocess.check_output([ROOT / "tools/bench/features", "--compare", report, report], text=True)
+    check("| `plain / stream` | after |" in beside, beside)

@@ -24,8 +24,8 @@ void AddEndToEndCommand(CLI::App& app, Invocation& invocation);
 void AddParkedCommand(CLI::App& app, Invocation& invocation);
 void AddStartCommand(CLI::App& app, Invocation& invocation);
 void AddRecoveryCommand(CLI::App& app, Invocation& invocation);
-void AddTimersCommand(CLI::App& app, Invocation& invocation);
-void AddBlockedCommand(CLI::App& app, Invocation& invocation);
+void AddProduceCommand(CLI::App& app, Invocation& invocation);
+void AddConsumeCommand(CLI::App& app, Invocation& invocation);
 void AddFillCommand(CLI::App& app, Invocation& invocation);
 
 // Values such as 500ms, 10s or 1m.

@@ -2,6 +2,8 @@
 
 #include <fstream>
 #include <functional>
+#include <iostream>
+#include <limits>
 #include <memory>
 #include <optional>
 #include <sstream>
@@ -32,7 +34,7 @@ struct EndToEndOptions : LoadOptions {
   int64_t max_ahead = 20000;
   int slow_groups = 0;
   absl::Duration linger = absl::Milliseconds(5);
-  bool stream = false, library = false, check = false, no_send = false, push = false, numbered_clients = false;
+  bool stream = false, library = false, check = false, no_send = false, push = false, numbered_clients = false, until_eof = false;
   std::string ca;  // empty: plaintext
 };
 
@@ -168,7 +170,13 @@ absl::Status MeasureLoad(Load& load, const EndToEndOptions& options, const Tls& 
   if (absl::Status status = meter.Begin(); !status.ok()) return status;
   FULMAR_RETURN_IF_ERROR(own_meter.Begin());
   if (options.warm_up > absl::ZeroDuration()) load.BeginMeasuring();
-  SleepUntil(Now() + options.duration);
+  if (options.until_eof) {
+    std::cin.ignore(std::numeric_limits<std::streamsize>::max());
+    load.StopSending();
+    AwaitMissing(load, options.duration);  // The latest messages must not escape the latencies.
+  } else {
+    SleepUntil(Now() + options.duration);
+  }
   load.EndMeasuring();
   if (absl::Status status = meter.End(); !status.ok()) return status;
   FULMAR_RETURN_IF_ERROR(own_meter.End());
@@ -269,6 +277,7 @@ void AddEndToEndCommand(CLI::App& app, Invocation& invocation) {
       ->check(CLI::Range(0, 1000));
   command->add_flag("--stream", options->stream, "Use fulmar.stream.v1, with one Publish stream for each connection; implies --batch 128 --receive-batch 1024 unless given");
   command->add_flag("--check", options->check, "At the end, wait for every message that was sent; count repeats, and fail if one is lost");
+  command->add_flag("--until-eof", options->until_eof, "Send until standard input ends, and then measure for up to --duration until all has arrived")->needs("--check");
   command->add_flag("--no-send", options->no_send, "Only receive and acknowledge, from a topic and group that exist")->needs("--topic", "--group");
   command->add_option("--ca", options->ca, "Use TLS, and trust the certificates of this PEM file")->check(CLI::ExistingFile);
   command->add_flag("--library", options->library,

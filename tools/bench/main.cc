@@ -14,8 +14,8 @@ constexpr char kFooter[] = R"(Examples:
   fulmar-bench end-to-end --rate 1000 --output json
   fulmar-bench parked --receives 5000 --server-pid $(pidof fulmar)
   fulmar-bench start; fulmar-bench recovery --gigabytes 1
-  fulmar-bench timers --waiting 1000000 --due-rate 1000
-  fulmar-bench blocked --groups 10000 --behind 1000000 --duration 1h
+  fulmar-bench produce --topic orders --type fifo --messages 100000 --via stream
+  fulmar-bench consume --topic orders --group billing --messages 100000 --outcome retry
 
 tools/bench/README.md names the scripts that make the figures of docs/performance.md.
 Exit codes: 0 measured, 1 failed, 2 wrong usage.)";
@@ -35,8 +35,8 @@ int Main(int argc, char** argv) {
   AddParkedCommand(app, invocation);
   AddStartCommand(app, invocation);
   AddRecoveryCommand(app, invocation);
-  AddTimersCommand(app, invocation);
-  AddBlockedCommand(app, invocation);
+  AddProduceCommand(app, invocation);
+  AddConsumeCommand(app, invocation);
   AddFillCommand(app, invocation);
   try {
     app.parse(argc, argv);

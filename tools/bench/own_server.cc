@@ -1,7 +1,5 @@
 #include "tools/bench/own_server.h"
 
-#include <sys/stat.h>
-
 #include <filesystem>
 #include <functional>
 
@@ -60,16 +58,6 @@ absl::StatusOr<StartTimes> TimeStart(ServerProcess& server, const std::string& t
   if (!until([&] { return SendOne(engine, topic); })) return absl::AbortedError(absl::StrCat("the server takes no message, see ", server.log_path()));
   times.acknowledged = Now() - begin;
   return times;
-}
-
-uint64_t DiskBytes(const std::string& dir) {
-  uint64_t bytes = 0;
-  std::error_code ignored;  // files may go while they are counted
-  for (auto it = std::filesystem::recursive_directory_iterator(dir, ignored); it != std::filesystem::recursive_directory_iterator(); it.increment(ignored)) {
-    struct stat file{};
-    if (stat(it->path().c_str(), &file) == 0) bytes += static_cast<uint64_t>(file.st_blocks) * 512;
-  }
-  return bytes;
 }
 
 }  // namespace fulmar::bench

@@ -27,9 +27,6 @@ struct StartTimes {
 };
 absl::StatusOr<StartTimes> TimeStart(ServerProcess& server, const std::string& topic);
 
-// Bytes on the disk of everything below `dir`.
-uint64_t DiskBytes(const std::string& dir);
-
 }  // namespace fulmar::bench
 
 #endif  // FULMAR_TOOLS_BENCH_OWN_SERVER_H_

@@ -167,10 +167,7 @@ void Receiver::Count(uint64_t messages, std::string_view body, int attempt, absl
   if (!measuring_) return;
   counts_.received += messages;
   if (attempt > 1) counts_.redelivered += messages;
-  if (const std::optional<absl::Duration> stamp = StampOf(body)) {
-    counts_.latency.Add(now - *stamp, messages);
-    if (now < *stamp) counts_.early += messages;
-  }
+  if (const std::optional<absl::Duration> stamp = StampOf(body)) counts_.latency.Add(now - *stamp, messages);
 }
 
 Receiver::Receiver(Engine& engine, ReceiveOptions options)

@@ -38,7 +38,6 @@ struct ReceiveCounts {
   Histogram latency;  // from the stamp of the body to here, where a listener would run
   uint64_t received = 0, acknowledged = 0;
   uint64_t redelivered = 0;  // attempts above the first
-  uint64_t early = 0;        // came before the time of their stamp
   std::map<std::string, uint64_t> failures;
 };
 

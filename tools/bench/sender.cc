@@ -54,8 +54,7 @@ Sender::~Sender() {
 
 bool Sender::TakeDue(Slot* slot, absl::Duration& due) {
   const bool too_far_ahead = options_.max_ahead > 0 && ahead_ >= options_.max_ahead;
-  const bool over = options_.total > 0 && begun_ >= options_.total;
-  if (!stopping_ && !too_far_ahead && !over && (options_.rate == 0 || !overdue_.empty())) {
+  if (!stopping_ && !too_far_ahead && (options_.rate == 0 || !overdue_.empty())) {
     if (options_.rate > 0) {
       due = overdue_.front();
       overdue_.pop_front();
@@ -173,11 +172,6 @@ void Sender::Consumed(int64_t messages) {
 void Sender::BeginMeasuring() { measuring_ = true; }
 
 void Sender::EndMeasuring() { measuring_ = false; }
-
-void Sender::Finish() {
-  absl::MutexLock lock(&mutex_);
-  mutex_.Await(absl::Condition(this, &Sender::AllAnswered));
-}
 
 void Sender::Stop() {
   stopping_ = true;

@@ -27,7 +27,6 @@ struct SendOptions {
   int body_bytes = 1024;
   double rate = 0;       // messages per second, spread evenly; 0: the next as soon as one is answered
   int64_t max_ahead = 0; // messages that may be sent but not yet consumed, see Consumed(); 0: any number
-  int64_t total = 0;     // messages to send, see Finish(); 0: without end
   MessageKind kind = MessageKind::kNormal;
   // Sets what message groups or delivery times the messages from number `first` on (from 0) have. Any thread, one at a time.
   std::function<void(SendTemplate&, int64_t first)> vary;
@@ -54,8 +53,6 @@ class Sender {
   // From now on counts; what was counted before is forgotten.
   void BeginMeasuring();
   void EndMeasuring();
-  // Returns when all of `total` were sent and answered, or refused.
-  void Finish();
   // No new requests; returns when all are answered. Twice is fine.
   void Stop();
 
@@ -77,7 +74,6 @@ class Sender {
   // Any slot's next request; false: it must wait.
   bool TakeDue(Slot* slot, absl::Duration& due) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Request NextRequest(absl::Duration due) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool AllAnswered() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return busy_ == 0 && begun_ >= options_.total; }
   void PaceLoop();
   void OnAnswer(Slot* slot, absl::Duration since, const absl::Status& status, std::string_view answer);
 

@@ -52,6 +52,18 @@ def run(*command: object, seconds: float | None = PATIENCE_SECONDS) -> str:
     return done.stdout
 
 
+def cpu_seconds_of(pid: int) -> float:
+    """User and system time of all threads, including those that have ended."""
+    clock = ctypes.c_int()
+    LIBC.clock_getcpuclockid(pid, ctypes.byref(clock))
+    return time.clock_gettime(clock.value)
+
+
+def memory_mib_of(pid: int, field: str) -> float:
+    """VmRSS is the resident memory, and VmHWM its peak."""
+    return int(pathlib.Path(f"/proc/{pid}/status").read_text().split(f"{field}:")[1].split()[0]) / 1024
+
+
 class Process:
     """A program that runs in the background. With `piped`, its input and output are pipes."""
 
@@ -104,11 +116,8 @@ class Process:
         self.wait_until(listens, f"listen on {address}")
 
     def cpu_seconds(self) -> float:
-        """User and system time of all threads, including those that have ended."""
         self.check_alive()
-        clock = ctypes.c_int()
-        LIBC.clock_getcpuclockid(self.child.pid, ctypes.byref(clock))
-        return time.clock_gettime(clock.value)
+        return cpu_seconds_of(self.child.pid)
 
     def thread_seconds(self) -> dict[int, tuple[str, float]]:
         """The name and the CPU time of each thread that runs, by its id."""
@@ -124,9 +133,8 @@ class Process:
         return sum(seconds for name, seconds in self.thread_seconds().values() if "CompilerThre" in name)
 
     def memory_mib(self, field: str) -> float:
-        """VmRSS is the resident memory, and VmHWM its peak."""
         self.check_alive()
-        return int((self.proc / "status").read_text().split(f"{field}:")[1].split()[0]) / 1024
+        return memory_mib_of(self.child.pid, field)
 
 
 def cpu_seconds(processes: Iterable[Process]) -> float:

@@ -1,0 +1,240 @@
+"""The other steps of which scenes are made."""
+
+import contextlib
+import json
+import resource
+import shlex
+import signal
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from console_client import Api
+from message_client import Caller, answer_on, http_of, whole_request
+from turns.processes import Failure
+
+from scenes.stage import Stage, Step, expect, wait_for
+from scenes.ways import NAME, Amount, Send, Take, amount, whole
+
+MIN_OFFSET = 31  # a request of the classic protocol
+FRESH = 10**8  # Messages from this number on have ids and message groups that no backlog has.
+
+
+def words(stage: Stage, line: str) -> list[str]:
+    """In a command, {size} is the size of the scene, {dir} its folder, and {data} and {endpoint} the server's."""
+    places = {"dir": stage.context.dir, "data": stage.server.data, "endpoint": stage.server.endpoint}
+    return [word.format(size=stage.size, **places) for word in shlex.split(line)]
+
+
+def ctl(*lines: str) -> Step:
+    return lambda stage: [stage.ctl(*words(stage, line)) for line in lines]
+
+
+def fulmar(line: str) -> Step:
+    return lambda stage: stage.fulmar(*words(stage, line))
+
+
+def fill(line: str, **amounts: Amount) -> Step:
+    def step(stage: Stage) -> None:
+        numbers = [f"--{name}={amount(value, stage)}" for name, value in amounts.items()]
+        stage.bench("fill", *words(stage, line), *numbers)
+
+    return step
+
+
+def create(topic: str = "", group: str = "", subscription: str = "", name: str = NAME) -> Step:
+    """Makes a topic with these options, and a group of the same name that waits for its messages."""
+    return ctl(
+        f"topic create {name} {topic}",
+        f"group create {name} {group}",
+        f"subscription create {name} {name} --from=earliest {subscription}",
+    )
+
+
+def listing(line: str, key: str, count: Amount = whole) -> Step:
+    """A command whose answer must name this key so many times."""
+
+    def step(stage: Stage) -> None:
+        expect(f"{key} in `{line}`", stage.ctl(*words(stage, line)).count(f'"{key}"'), amount(count, stage))
+
+    return step
+
+
+def metric(name: str, count: Amount = whole, exact: bool = True) -> Step:
+    """Waits until the broker's metric has reached this number, without counting the neighbour."""
+
+    def step(stage: Stage) -> None:
+        def value() -> float:
+            lines = stage.server.http("/metrics")[1].splitlines()
+            ours = [line for line in lines if line.startswith(f"fulmar_broker_{name}") and "neighbour" not in line]
+            return sum(float(line.split()[-1]) for line in ours)
+
+        wait_for(lambda: value() >= amount(count, stage), 0.25)
+        if exact:
+            expect(name, value(), amount(count, stage))
+
+    return step
+
+
+def stored(count: Amount = whole, topic: str = NAME) -> Step:
+    return lambda stage: expect(f"messages in {topic}", stage.offsets(topic), amount(count, stage))
+
+
+def removed(count: Amount, topic: str = NAME) -> Step:
+    return lambda stage: wait_for(lambda: stage.offsets(topic, request=MIN_OFFSET) >= amount(count, stage))
+
+
+def restart(*flags: str) -> Step:
+    def step(stage: Stage) -> None:
+        stage.end(stage.server, signal.SIGTERM)
+        stage.server.flags += flags
+        stage.server.launch()
+        wait_for(stage.server._serving)
+
+    return step
+
+
+def trickle(kind: str) -> Callable[[Stage], int]:
+    """A hundred new messages a second are sent and acknowledged one by one, for up to three seconds."""
+
+    def step(stage: Stage) -> int:
+        count = min(300, stage.size)
+        send = Send(kind, messages=count, first=FRESH + stage.offsets(NAME), batch=1, rate=100)
+        with stage.background(*stage.load(*Take(messages=count, callers=1).command(stage))) as finish:
+            send(stage)
+            expect("new messages received", json.loads(finish())["messages"], count)
+        return count
+
+    return step
+
+
+def send_due_together(stage: Stage) -> None:
+    """Returns shortly before the messages are due. The row before it must have sent as many plain ones."""
+    due = time.time() + 2 + 4 * stage.last_seconds
+    Send("delay", callers=32, due_at_ms=round(due * 1000))(stage)
+    if (left := due - 1 - time.time()) < 0:
+        raise Failure("the machine was too slow to store all delayed messages before their time")
+    time.sleep(left)
+
+
+def await_release(stage: Stage) -> None:
+    wait_for(lambda: stage.offsets(NAME) >= stage.size)
+
+
+def delete_some(command: Callable[[int], str], most: Amount) -> Step:
+    """Deletes for two seconds, because a single deletion can cost less than the server's own noise."""
+
+    def step(stage: Stage) -> int:
+        end, done = time.monotonic() + 2, 0
+        while done == 0 or (done < amount(most, stage) and time.monotonic() < end):
+            stage.ctl(*command(done).split())
+            done += 1
+        return done * stage.size
+
+    return step
+
+
+def console(*methods: str, **request: object) -> Step:
+    return lambda stage: [Api(stage.server)(method, **request) for method in methods]
+
+
+def scrape(stage: Stage) -> None:
+    expect("the status of /metrics", stage.server.http("/metrics")[0], 200)
+
+
+def export(stage: Stage) -> None:
+    stage.context.write("export.yaml", stage.ctl("export"))
+
+
+def look_up_last(command: str) -> Step:
+    """Runs a command in which {id} and {key} are those of the newest message."""
+
+    def step(stage: Stage) -> None:
+        last = Send(messages=1, first=stage.size - 1, keys=whole)
+        draft = json.loads(stage.run(stage.options.load, *last.command(stage), "--via=print"))
+        if draft["messageId"] not in stage.ctl(*command.format(id=draft["messageId"], key=draft["keys"][0]).split()):
+            raise Failure(f"`{command}` has not found the message")
+
+    return step
+
+
+def decide_all(stage: Stage) -> None:
+    """Rolls half of the open transactions back, and commits the others."""
+    lines = stage.run(stage.options.load, *Send(body_bytes=1).command(stage), "--via=print").splitlines()
+    ids = [json.loads(line)["messageId"] for line in lines]
+    for how, half in (("commit", ids[::2]), ("rollback", ids[1::2])):
+        for first in range(0, len(half), 1000):
+            stage.ctl("transaction", how, *half[first : first + 1000])
+
+
+def wait_over_http(stage: Stage) -> None:
+    """As many receives wait as the scene's size, and then each gets a message."""
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    caller, request = Caller(http_of(stage.server)), whole_request("receive", topic=NAME, group=NAME, wait="60s")
+    with contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(caller.connect(request)) for _ in range(stage.size)]
+        metric("parked_receives", exact=False)(stage)
+        stage.bench(*Send().command(stage))
+        expect("messages received", sum(len(answer_on(one).json["messages"]) for one in connections), stage.size)
+
+
+def end_to_end(load: Sequence[str], milliseconds: Amount = whole) -> Step:
+    """One of the loads by which builds are compared. Sending and receiving go on side by side."""
+
+    def step(stage: Stage) -> int:
+        flags = ["--check", "--warm-up=0s", f"--duration={amount(milliseconds, stage)}ms"]
+        return int(stage.bench(*load, *flags)["total_sent"])
+
+    return step
+
+
+def fail_in_all(groups: Sequence[str]) -> Step:
+    """The groups fail messages side by side, until they have failed all, or the server lets them wait."""
+
+    def step(stage: Stage) -> int:
+        load = Take("retry", batch=1000, callers=1, patience="3s")
+        with contextlib.ExitStack() as stack:
+            commands = [stage.load(*replace(load, group=group).command(stage)) for group in groups]
+            ends = [stack.enter_context(stage.background(*command)) for command in commands]
+            counts = [int(json.loads(finish())["messages"]) for finish in ends]
+        for group, count in zip(groups, counts, strict=True):
+            if count < stage.size and "too_many_retries" not in stage.ctl("group", "why", group):
+                raise Failure(f"{group} got only {count:,} messages, and `group why` gives no reason")
+        metric("group_retry_messages", sum(counts))(stage)
+        return sum(counts)
+
+    return step
+
+
+def terms_of(stage: Stage, event: str) -> dict[int, object]:
+    """Returns the servers that have logged this event of the shard, by the term."""
+    return {one["term"]: server for server in stage.context.servers for one in server.events() if one["event"] == event}
+
+
+def call_a_follower(stage: Stage) -> None:
+    leaders = terms_of(stage, "shard_leads")
+    stage.server = next(server for server in stage.running if server is not leaders[max(leaders)])
+
+
+def kill_the_leader(stage: Stage) -> None:
+    """Returns when the latest leader has served for three seconds, and notes how many leaders that took."""
+    before = terms_of(stage, "shard_leads")
+    stage.end(before[max(before)], signal.SIGKILL)
+
+    def is_settled() -> bool:
+        term = max(terms_of(stage, "shard_serves"))
+        time.sleep(3 if term > max(before) else 0)
+        leaders = terms_of(stage, "shard_leads")
+        stage.figures["leaders"] = len(leaders) - len(before)
+        return max(leaders) == term > max(before)
+
+    wait_for(is_settled, 0.25)
+
+
+def pause(seconds: float) -> Step:
+    return lambda _: time.sleep(seconds)
+
+
+def refusals(stage: Stage) -> None:
+    expect("messages refused", stage.figures["refused"], stage.size / 2, stage.size)
