@@ -29,6 +29,14 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
  private:
   using Forwarded = admin::v1::ForwardRetryResponse;
   static constexpr absl::Duration kTimeout = absl::Seconds(60);
+  static constexpr size_t kRunLetters = 500;
+  static constexpr size_t kRunBytes = 1 << 20;  // unless the run has only one letter
+
+  // One whose topic is on another shard.
+  struct Letter {
+    admin::v1::RetriedDeadLetter* result;
+    std::string copy;
+  };
 
   const char* MethodOf(bool is_preview) const {
     if (how_.is_redrive) return is_preview ? "PreviewRedriveDeadLetters" : "RedriveDeadLetters";
@@ -71,6 +79,7 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
       run_[place].page = *next;
       std::erase_if(run_, [](const RunShard& shard) { return shard.page.shard.empty(); });
       response_ = *std::move(batch);
+      CollectCopies();
       ForwardNext();
     };
     Ask<Response>(run_[place].page.shard, MethodOf(how_.is_preview), request_, retried);
@@ -82,12 +91,19 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
     std::move(done_)(std::move(response_));
   }
 
-  // One after the other, and none after a failure, which keeps their order.
+  // Only the letters of one topic need an order, so those of each topic can go together.
+  void CollectCopies() {
+    for (admin::v1::RetriedDeadLetter& result : *response_.mutable_results()) {
+      if (!result.copy().empty()) letters_.push_back({&result, std::exchange(*result.mutable_copy(), {})});
+    }
+    std::ranges::stable_sort(letters_, {},
+                             [](const Letter& letter) -> const std::string& { return letter.result->topic(); });
+  }
+
+  // One run after the other, and none after a failure, which keeps their order.
   void ForwardNext() {
-    while (next_ < response_.results_size()) {
-      admin::v1::RetriedDeadLetter& result = *response_.mutable_results(next_++);
-      std::string copy = std::exchange(*result.mutable_copy(), {});
-      if (copy.empty()) continue;
+    for (; next_ < letters_.size(); ++next_) {
+      admin::v1::RetriedDeadLetter& result = *letters_[next_].result;
       const std::optional<index::TopicDefinition> topic = view_.table_.FindTopic(result.topic());
       if (!topic || index::ShardsForSends(*topic).empty()) {
         result.set_error(
@@ -96,8 +112,7 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
       } else if (how_.is_preview || !failure_.ok()) {
         Note(result);
       } else {
-        return Forward(result, how_.is_redrive ? index::HomeOf(*topic, 0) : index::ShardsForSends(*topic).front(),
-                       std::move(copy));
+        return Forward(how_.is_redrive ? index::HomeOf(*topic, 0) : index::ShardsForSends(*topic).front());
       }
     }
     Finish();
@@ -111,34 +126,64 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
     return step;
   }
 
-  void Forward(admin::v1::RetriedDeadLetter& result, const std::string& shard, std::string copy) {
+  // A run that begins with the next letter.
+  admin::v1::ForwardRetryRequest StepWithCopies() const {
+    const Letter& first = letters_[next_];
     admin::v1::ForwardRetryRequest step = NewStep();
     if (how_.is_redrive) {
-      step.mutable_redrive()->set_topic(result.topic());
-      step.mutable_redrive()->set_copy(std::move(copy));
+      step.mutable_redrive()->set_topic(first.result->topic());
+      step.mutable_redrive()->set_copy(first.copy);
     } else {
-      step.set_copy(std::move(copy));
+      step.set_copy(first.copy);
     }
-    Ask<Forwarded>(shard, "ForwardRetry", step, [this, &result](const absl::StatusOr<Forwarded>& stored) {
-      failure_ = stored.status();
-      Note(result);
-      if (how_.is_redrive ? broker::RefusesOnlyThisLetter(failure_) : absl::IsFailedPrecondition(failure_))
-        failure_ = absl::OkStatus();
-      stored.ok() ? Mark(result) : ForwardNext();
-    });
+    size_t bytes = first.copy.size();
+    for (size_t at = next_ + 1; at < std::min(letters_.size(), next_ + run_letters_); ++at) {
+      bytes += letters_[at].copy.size();
+      if (bytes > kRunBytes || letters_[at].result->topic() != first.result->topic()) break;
+      step.add_more_copies(letters_[at].copy);
+    }
+    return step;
   }
 
-  void Mark(admin::v1::RetriedDeadLetter& result) {
+  void Forward(const std::string& shard) {
+    const admin::v1::ForwardRetryRequest step = StepWithCopies();
+    auto answered = [this, more = step.more_copies_size()](const absl::StatusOr<Forwarded>& stored) {
+      failure_ = stored.status();
+      const size_t first = next_;
+      next_ += stored.ok() ? LettersDone(*stored, more) : 1;
+      for (size_t at = first; at < next_; ++at) Note(*letters_[at].result);
+      // After a refusal, they go singly, and the runs then double again.
+      const bool took_all = stored.ok() && stored->more_done() >= more;
+      run_letters_ = took_all ? std::min(2 * run_letters_, kRunLetters) : 1;
+      if (how_.is_redrive ? broker::RefusesOnlyThisLetter(failure_) : absl::IsFailedPrecondition(failure_))
+        failure_ = absl::OkStatus();
+      stored.ok() ? MarkFrom(first) : ForwardNext();
+    };
+    Ask<Forwarded>(shard, "ForwardRetry", step, answered);
+  }
+
+  // The letters from `first` up to the next one are stored.
+  void MarkFrom(size_t first) {
+    if (first == next_) return ForwardNext();
     admin::v1::ForwardRetryRequest step = NewStep();
-    step.mutable_sent()->set_queue(result.letter().message().system_properties().queue_id());
-    step.mutable_sent()->set_offset(result.letter().message().system_properties().queue_offset());
-    Ask<Forwarded>(result.letter().shard(), "ForwardRetry", step,
-                   [this, &result](const absl::StatusOr<Forwarded>& marked) {
-                     failure_ = marked.status();
-                     if (!marked.ok())
-                       result.set_error(absl::StrCat("the next run may send it again: ", failure_.message()));
-                     ForwardNext();
-                   });
+    for (size_t at = first; at < next_; ++at) {
+      const auto& system = letters_[at].result->letter().message().system_properties();
+      admin::v1::DeadLetterPlace& place = at == first ? *step.mutable_sent() : *step.add_more_sent();
+      place.set_queue(system.queue_id());
+      place.set_offset(system.queue_offset());
+    }
+    auto answered = [this, first, more = step.more_sent_size()](const absl::StatusOr<Forwarded>& marked) {
+      failure_ = marked.status();
+      if (marked.ok()) return MarkFrom(first + LettersDone(*marked, more));
+      for (size_t at = first; at < next_; ++at)
+        letters_[at].result->set_error(absl::StrCat("the next run may send it again: ", failure_.message()));
+      ForwardNext();
+    };
+    Ask<Forwarded>(letters_[first].result->letter().shard(), "ForwardRetry", step, answered);
+  }
+
+  static size_t LettersDone(const Forwarded& answer, int more) {
+    return 1 + static_cast<size_t>(std::clamp(answer.more_done(), 0, more));
   }
 
   void Note(admin::v1::RetriedDeadLetter& result) const {
@@ -152,7 +197,9 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
   index::Done<Response> done_;
   RetryRun run_;
   Response response_;
-  int next_ = 0;  // of its results
+  std::vector<Letter> letters_;
+  size_t next_ = 0;  // of these
+  size_t run_letters_ = kRunLetters;
   absl::Status failure_;
 };
 

@@ -39,6 +39,26 @@ void RefuseWithoutRight(const SendRights& rights, admin::v1::RetryDeadLettersRes
   }
 }
 
+// Whether the caller may send the letters wherever this redrive can take them. Unlike a check, it logs no denial.
+bool MaySendAll(const security::Caller& caller, const admin::v1::RetryDeadLettersRequest& request) {
+  if (!caller.is_limited()) return true;
+  return caller.rights() != nullptr && caller.rights()->MayPub(request.to().empty() ? "*" : request.to());
+}
+
+admin::v1::DismissDeadLettersResponse DismissedProto(const std::string& shard, const broker::RetriedLetters& letters) {
+  admin::v1::DismissDeadLettersResponse response;
+  for (const broker::RetriedLetter& one : letters.results)
+    *response.add_letters() = ToProto(shard, one.letter, /*body_bytes=*/0);
+  if (letters.next) response.set_next_page(ToText(RetryPage{shard, *letters.next}));
+  return response;
+}
+
+// The shard's thread should not convert a large answer.
+void ConvertLetters(common::Executor* background, size_t letters, absl::AnyInvocable<void() &&> convert) {
+  constexpr size_t kMostAtOnce = 200;
+  background == nullptr || letters <= kMostAtOnce ? std::move(convert)() : background->Post(std::move(convert));
+}
+
 absl::Status CheckTakesRetries(const absl::StatusOr<index::GroupDefinition>& group) {
   if (!group.ok() || group->mode != index::ConsumeMode::kBroadcast) return group.status();
   return absl::FailedPreconditionError(absl::StrCat(
@@ -124,11 +144,28 @@ void AdminHandler::Redrive(AdminView::Retrying how, common::UnaryCall* reply,
 void AdminHandler::RedriveAsAllowed(AdminView::Retrying how, common::UnaryCall* reply,
                                     const admin::v1::RetryDeadLettersRequest* request,
                                     admin::v1::RetryDeadLettersResponse* response) {
+  if (!MaySendAll(reply->context().caller(), *request)) return RedriveAfterPreview(how, reply, request, response);
+  admin::v1::RetryDeadLettersRequest allowed = *request;
+  allowed.clear_allowed_topics();
+  allowed.set_any_topic(true);
+  view_.RetryDeadLetters(how, std::move(allowed), [=, this](absl::StatusOr<admin::v1::RetryDeadLettersResponse> batch) {
+    // A broker of version 0.4.0 has refused all letters, and changed nothing.
+    if (batch.ok() && !how.is_preview && !batch->took_any_topic() && !batch->results().empty())
+      return RedriveAfterPreview(how, reply, request, response);
+    if (batch.ok()) batch->clear_took_any_topic();
+    AnswerWithBatch(reply, response)(std::move(batch));
+  });
+}
+
+void AdminHandler::RedriveAfterPreview(AdminView::Retrying how, common::UnaryCall* reply,
+                                       const admin::v1::RetryDeadLettersRequest* request,
+                                       admin::v1::RetryDeadLettersResponse* response) {
   using Batch = absl::StatusOr<admin::v1::RetryDeadLettersResponse>;
   view_.RetryDeadLetters({.is_preview = true, .is_redrive = true}, *request, [=, this](Batch preview) {
     if (!preview.ok()) return EndRetryCall(reply, preview.status());
     admin::v1::RetryDeadLettersRequest allowed = *request;
     allowed.clear_allowed_topics();
+    allowed.clear_any_topic();
     SendRights rights;
     for (const admin::v1::RetriedDeadLetter& result : preview->results()) {
       if (result.topic().empty() || rights.contains(result.topic())) continue;
@@ -170,9 +207,12 @@ void AdminHandler::DismissDeadLetters(common::UnaryCall* reply, const admin::v1:
 }
 
 void AdminHandler::ForwardRetry(common::UnaryCall* reply, const admin::v1::ForwardRetryRequest* request,
-                                admin::v1::ForwardRetryResponse* /*response*/) {
+                                admin::v1::ForwardRetryResponse* response) {
   if (const absl::Status named = CheckNames(LettersFrom(*request)); !named.ok()) return EndRetryCall(reply, named);
-  view_.ForwardRetry(*request, [reply](const absl::Status& status) { EndRetryCall(reply, status); });
+  view_.ForwardRetry(*request, [reply, response](const absl::StatusOr<admin::v1::ForwardRetryResponse>& done) {
+    if (done.ok()) *response = *done;
+    EndRetryCall(reply, done.status());
+  });
 }
 
 void LocalAdminView::RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request,
@@ -180,15 +220,24 @@ void LocalAdminView::RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersR
   absl::StatusOr<broker::RetryLettersCommand> command = RetryFrom(request, shard_name_);
   if (!command.ok()) return std::move(done)(command.status());
   command->is_preview = how.is_preview;
-  if (how.is_redrive)
-    command->redrive = {request.to(), {request.allowed_topics().begin(), request.allowed_topics().end()}};
-  auto answer = [name = shard_name_, forwards = request.forwards(),
+  if (how.is_redrive) {
+    command->redrive = {.to = request.to(),
+                        .allowed_topics = {request.allowed_topics().begin(), request.allowed_topics().end()},
+                        .allows_any_topic = request.any_topic()};
+  }
+  auto answer = [name = shard_name_, background = background_, forwards = request.forwards(),
+                 any_topic = request.any_topic(),
                  done = std::move(done)](absl::StatusOr<broker::RetriedLetters> letters) mutable {
     if (!letters.ok()) return std::move(done)(letters.status());
-    for (broker::RetriedLetter& result : letters->results) {
-      if (!forwards) result.copy.clear();
-    }
-    std::move(done)(ToProto(name, *std::move(letters)));
+    const size_t count = letters->results.size();
+    ConvertLetters(background, count, [=, letters = *std::move(letters), done = std::move(done)]() mutable {
+      for (broker::RetriedLetter& result : letters.results) {
+        if (!forwards) result.copy.clear();
+      }
+      admin::v1::RetryDeadLettersResponse response = ToProto(name, std::move(letters));
+      response.set_took_any_topic(any_topic);
+      std::move(done)(std::move(response));
+    });
   };
   shard_.RetryDeadLetters(*std::move(command), std::move(answer));
 }
@@ -198,33 +247,51 @@ void LocalAdminView::DismissDeadLetters(admin::v1::DismissDeadLettersRequest req
   absl::StatusOr<broker::RetryLettersCommand> selection = SelectionFrom(request, shard_name_);
   if (!selection.ok()) return std::move(done)(selection.status());
   auto mark = [this, letters = selection->letters, dry_run = request.dry_run(),
-               done = std::move(done)](const absl::StatusOr<broker::RetriedLetters>& found) mutable {
+               done = std::move(done)](absl::StatusOr<broker::RetriedLetters> found) mutable {
     if (!found.ok()) return std::move(done)(found.status());
-    admin::v1::DismissDeadLettersResponse response;
+    std::erase_if(found->results, [](const broker::RetriedLetter& one) {
+      return one.outcome == broker::RetriedLetter::Outcome::kSentBefore;
+    });
     std::vector<broker::LetterPlace> places;
-    for (const broker::RetriedLetter& one : found->results) {
-      if (one.outcome == broker::RetriedLetter::Outcome::kSentBefore) continue;
-      *response.add_letters() = ToProto(shard_name_, one.letter, /*body_bytes=*/0);
-      if (!dry_run) places.push_back({one.letter.queue, one.letter.offset});
-    }
-    if (found->next) response.set_next_page(ToText(RetryPage{shard_name_, *found->next}));
-    if (places.empty()) return std::move(done)(std::move(response));
-    shard_.DismissLetters(letters, std::move(places),
-                          [response = std::move(response), done = std::move(done)](const absl::Status& marked) mutable {
-                            if (!marked.ok()) return std::move(done)(marked);
-                            std::move(done)(std::move(response));
-                          });
+    for (const broker::RetriedLetter& one : found->results) places.push_back({one.letter.queue, one.letter.offset});
+    auto answer = [this, found = *std::move(found), done = std::move(done)](const absl::Status& marked) mutable {
+      if (!marked.ok()) return std::move(done)(marked);
+      const size_t count = found.results.size();
+      ConvertLetters(background_, count,
+                     [name = shard_name_, found = std::move(found), done = std::move(done)]() mutable {
+                       std::move(done)(DismissedProto(name, found));
+                     });
+    };
+    if (dry_run || places.empty()) return answer(absl::OkStatus());
+    shard_.DismissLetters(letters, std::move(places), std::move(answer));
   };
   shard_.RetryDeadLetters(*std::move(selection), std::move(mark));
 }
 
-void LocalAdminView::ForwardRetry(admin::v1::ForwardRetryRequest request, index::DoneStatus done) {
+void LocalAdminView::ForwardRetry(admin::v1::ForwardRetryRequest request,
+                                  index::Done<admin::v1::ForwardRetryResponse> done) {
+  auto answer = [done = std::move(done)](const absl::StatusOr<size_t>& letters) mutable {
+    if (!letters.ok()) return std::move(done)(letters.status());
+    admin::v1::ForwardRetryResponse response;
+    response.set_more_done(static_cast<int32_t>(*letters - 1));
+    std::move(done)(std::move(response));
+  };
+  if (request.has_sent()) {
+    std::vector<broker::LetterPlace> places = {{request.sent().queue(), request.sent().offset()}};
+    for (const admin::v1::DeadLetterPlace& place : request.more_sent())
+      places.push_back({place.queue(), place.offset()});
+    auto marked = [count = places.size(), answer = std::move(answer)](const absl::Status& status) mutable {
+      status.ok() ? answer(count) : answer(status);
+    };
+    return shard_.MarkRetried(LettersFrom(request), std::move(places), std::move(marked));
+  }
+  std::vector<std::string> copies;
+  copies.push_back(
+      std::move(request.has_redrive() ? *request.mutable_redrive()->mutable_copy() : *request.mutable_copy()));
+  for (std::string& copy : *request.mutable_more_copies()) copies.push_back(std::move(copy));
   if (request.has_redrive())
-    return shard_.StoreRedrive(request.redrive().topic(), std::move(*request.mutable_redrive()->mutable_copy()),
-                               std::move(done));
-  if (!request.has_sent())
-    return shard_.StoreRetry(request.group(), std::move(*request.mutable_copy()), std::move(done));
-  shard_.MarkRetried(LettersFrom(request), {request.sent().queue(), request.sent().offset()}, std::move(done));
+    return shard_.StoreRedrives(request.redrive().topic(), std::move(copies), std::move(answer));
+  shard_.StoreRetries(request.group(), std::move(copies), std::move(answer));
 }
 
 }  // namespace fulmar::admin

@@ -145,32 +145,32 @@ void ShardImpl::RetryDeadLetters(RetryLettersCommand command, Done<RetriedLetter
               });
 }
 
-void ShardImpl::StoreRetry(std::string group, std::string copy, DoneStatus done) {
-  const uint64_t bytes = copy.size();
-  auto store = [this, group = std::move(group), copy = std::move(copy),
+void ShardImpl::StoreRetries(std::string group, std::vector<std::string> copies, Done<size_t> done) {
+  const uint64_t bytes = BytesOfCopies(copies);
+  auto store = [this, group = std::move(group), copies = std::move(copies),
                 done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
-    rules_.dead_letter_retries.StoreCopy(group, std::move(copy), std::move(done));
+    rules_.dead_letter_retries.StoreRetries(group, copies, std::move(done));
   };
   calls_.When(Need::kServe, std::move(store), bytes);
 }
 
-void ShardImpl::StoreRedrive(std::string topic, std::string copy, DoneStatus done) {
-  const uint64_t bytes = copy.size();
-  auto store = [this, topic = std::move(topic), copy = std::move(copy),
+void ShardImpl::StoreRedrives(std::string topic, std::vector<std::string> copies, Done<size_t> done) {
+  const uint64_t bytes = BytesOfCopies(copies);
+  auto store = [this, topic = std::move(topic), copies = std::move(copies),
                 done = std::move(done)](const absl::Status& ready) mutable {
     if (!ready.ok()) return std::move(done)(ready);
-    rules_.dead_letter_retries.StoreRedrive(topic, std::move(copy), std::move(done));
+    rules_.dead_letter_retries.StoreRedrives(topic, std::move(copies), std::move(done));
   };
   calls_.When(Need::kServe, std::move(store), bytes);
 }
 
-void ShardImpl::MarkRetried(LettersOf letters, LetterPlace place, DoneStatus done) {
-  calls_.When(Need::kServe,
-              [this, letters = std::move(letters), place, done = std::move(done)](const absl::Status& ready) mutable {
-                if (!ready.ok()) return std::move(done)(ready);
-                rules_.dead_letter_retries.Mark(letters, {place}, DeadLetterRetries::As::kSent, std::move(done));
-              });
+void ShardImpl::MarkRetried(LettersOf letters, std::vector<LetterPlace> places, DoneStatus done) {
+  calls_.When(Need::kServe, [this, letters = std::move(letters), places = std::move(places),
+                             done = std::move(done)](const absl::Status& ready) mutable {
+    if (!ready.ok()) return std::move(done)(ready);
+    rules_.dead_letter_retries.Mark(letters, std::move(places), DeadLetterRetries::As::kSent, std::move(done));
+  });
 }
 
 void ShardImpl::DismissLetters(LettersOf letters, std::vector<LetterPlace> places, DoneStatus done) {

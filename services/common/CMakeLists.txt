@@ -57,6 +57,7 @@ fulmar_test(common_test EXCEPTIONS
     threads/spare_time_test.cc
     base/status_test.cc
     base/error_fields_test.cc
+    system/progress_lines_test.cc
     system/system_clock_test.cc
     system/system_random_test.cc
     threads/thread_executor_test.cc

@@ -123,6 +123,9 @@ void AddGroup(v1::GroupFigures& one, v1::GroupFigures& sum) {
   for (const std::string& topic : one.untracked_topics()) {
     if (!absl::c_linear_search(sum.untracked_topics(), topic)) sum.add_untracked_topics(topic);
   }
+  for (const std::string& id : one.duplicate_ids()) {
+    if (!absl::c_linear_search(sum.duplicate_ids(), id)) sum.add_duplicate_ids(id);
+  }
   MergeRows(*one.mutable_readings(), *sum.mutable_readings(), AddReading);
 }
 

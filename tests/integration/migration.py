@@ -169,7 +169,7 @@ def _(context):
 def last_release_opens(commit, context):
     data, old = unpack(context, commit), last_release()
     server = context.server(*KEEP, data=data)
-    # A message's last attempt ran out long ago. A stop in the middle of its move may store its dead letter twice.
+    # A message's last attempt ran out long ago.
     until(lambda: len(server.lines("dlq", "list", "g-dead")) == 4, SECONDS, "the overdue message is a dead letter")
     same(server.stop(), 0, "its end")
 

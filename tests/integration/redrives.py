@@ -96,6 +96,21 @@ def _(context):
     same(total(shards, "redrive"), "0 redriven", "each once")
 
 
+@case("redrives: many letters go to another shard in their order, and a refusal there stops the rest")
+def _(context):
+    bodies = [b"%d" % number for number in range(40)]
+    shards = with_dead_letters(context, a=bodies)
+    shards.ctl("topic", "create", "elsewhere", "--type", "normal", "--queues", 1, "--shards", "b", "--max-messages", 25)
+    until(lambda: shards.places("elsewhere"), MOVE_SECONDS, "the topic has a route")
+
+    first = shards.registry.run_ctl("dlq", "redrive", "g", "--to", "elsewhere")
+
+    check("25 redriven" in first.stdout and "repeat" in first.stderr, first)
+    shards.ctl("topic", "update", "elsewhere", "--max-messages", 100)
+    same(total(shards, "redrive", "--to", "elsewhere"), "15 redriven")
+    same([one["body"].encode() for one in shards.brokers["b"].receive("elsewhere", "e", len(bodies))], bodies)
+
+
 @case("redrives: an admin needs the rights to read the letters and to send them, also through a registry", gate=True)
 def _(context):
     reads = f"secret: {SECRET}, admin: true, sub: ['%DLQ%g'], groups: [FULMAR_REDRIVE]"

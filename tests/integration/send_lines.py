@@ -2,6 +2,7 @@
 
 import os
 import pty
+import select
 import signal
 import subprocess
 
@@ -45,11 +46,17 @@ def _(context):
 
     screen, terminal = pty.openpty()
     command = [context.bin / "fulmarctl", "--endpoint", server.endpoint, "send", "t", "--lines"]
-    subprocess.run(command, input=b"a\n", stdout=subprocess.DEVNULL, stderr=terminal, timeout=60, check=True)
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=terminal, bufsize=0) as sender:
+        for _ in range(300):
+            sender.stdin.write(b"a\n")
+            if select.select([screen], [], [], 0.2)[0]:
+                break
+        result = sender.communicate(timeout=60)[0]
     os.close(terminal)
     shown = os.read(screen, 1000)
     os.close(screen)
-    check(b"stored 1 message" in shown and b"a second" in shown, shown)
+    check(shown.startswith(b"send: ") and b"messages stored after" in shown, shown)
+    check(result.startswith(b"stored ") and result.count(b"\n") == 1, result)
 
 
 @case("fulmarctl send --lines: after a signal it says how far it got, and sends no half line")

@@ -13,6 +13,7 @@
 #include "services/common/base/status.h"
 #include "services/common/encoding/shell_word.h"
 #include "services/common/options/yaml_text.h"
+#include "services/common/system/progress_lines.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/readers.h"
@@ -234,6 +235,9 @@ absl::Status SpareSubscriptions(Session& session, bool prune, WordsById& extras)
 absl::Status HandleExtras(Session& session, bool json, bool prune, WordsById extras) {
   FULMAR_RETURN_IF_ERROR(SpareSubscriptions(session, prune, extras));
   absl::Status first;
+  common::ProgressLines progress("apply --prune");
+  int64_t tried = 0;
+  const auto all = std::ranges::count_if(extras, [](const auto& extra) { return !IsFulmarsOwn(extra.first); });
   for (const char* const kind : {"subscription", "group", "topic"}) {
     for (const auto& [id, unused] : extras) {
       if (id[0] != kind || IsFulmarsOwn(id)) continue;
@@ -241,6 +245,7 @@ absl::Status HandleExtras(Session& session, bool json, bool prune, WordsById ext
         std::cerr << "warning: " << absl::StrJoin(id, " ") << " is not in the file; --prune deletes it\n";
         continue;
       }
+      progress.Count(tried++, all, "deletions");
       std::vector<std::string> words = id;
       words.insert(words.begin() + 1, {"delete", "--"});
       const absl::Status deleted = RunWords(session, json, words);
@@ -286,8 +291,9 @@ absl::Status Apply(Session& session, const ApplyArguments& arguments, bool json)
     FULMAR_ASSIGN_OR_RETURN(extras, DefinitionsNow(session, file));
   }
   Applied applied;
+  common::ProgressLines progress("apply");
   for (const auto& [name, id, words] : file.all) {
-    ++applied.all;
+    progress.Count(applied.all++, std::ssize(file.all), "definitions");
     const auto now = extras.extract(id);
     const absl::Status done = now && now.mapped() != words ? Restore(session, json, words, now.mapped()) : ApplyOne(session, json, arguments.prune, words);
     if (done.ok()) continue;

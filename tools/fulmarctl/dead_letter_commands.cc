@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "services/common/system/progress_lines.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/lookup_commands.h"
 #include "tools/fulmarctl/message_output.h"
@@ -23,8 +24,8 @@ namespace {
 using admin::v1::AdminService;
 using nlohmann::ordered_json;
 
-constexpr int kPage = 1000;  // of a list
-constexpr int kServerBatch = 200;                         // of the other commands
+constexpr int kPage = 1000;  // the most that a server takes for a list or a batch
+constexpr int kSmallBatch = 200;
 constexpr absl::Duration kColdReads = absl::Seconds(60);  // such a batch may read from object storage
 
 std::string PropertyOf(const v2::Message& letter, const char* key) {
@@ -114,7 +115,7 @@ ordered_json ToJson(const v2::Message& message, int64_t body_bytes, const std::s
 void SayResult(ordered_json letter, std::string_view why, bool json) {
   if (json) {
     if (!why.empty()) letter["error"] = why;
-    std::cout << letter.dump() << std::endl;
+    std::cout << letter.dump() << "\n";
     return;
   }
   const auto text = [&letter](const char* key) { return letter[key].get<std::string>(); };
@@ -135,6 +136,7 @@ absl::Status List(Session& session, const Selection& selection, Listing how) {
   std::vector<std::vector<std::string>> rows;
   int listed = 0;
   MessagePages pages(session);
+  common::ProgressLines progress(how == Listing::kWhole ? "dlq export" : "dlq list");
   do {
     const auto page = pages.Read(search);
     if (absl::IsNotFound(page.status())) {  // No message has ever died, or the group's name is misspelled.
@@ -161,6 +163,7 @@ absl::Status List(Session& session, const Selection& selection, Listing how) {
                       LetterStateText(letter)});
     }
     request.set_page(page->next_page());
+    progress.Count(listed, "dead letters");
   } while (!request.page().empty() && listed < selection.max);
   if (!rows.empty()) {
     std::cout << Table({"MESSAGE", "ORIGIN TOPIC", "TAG", "REDRIVEN BEFORE", "OFFSET", "STORED", "BODY", "STATE"}, rows);
@@ -193,15 +196,18 @@ absl::Status Dismiss(Session& session, const RedriveArguments& arguments, bool j
   request.set_dry_run(arguments.dry_run);
   const std::string result = arguments.dry_run ? "would be dismissed" : "dismissed";
   int dismissed = 0;
+  common::ProgressLines progress("dlq dismiss");
   absl::Status status;
   do {
-    request.set_max_messages(std::min(kServerBatch, arguments.max - dismissed));
+    request.set_max_messages(std::min(kPage, arguments.max - dismissed));
     admin::v1::DismissDeadLettersResponse batch;
     const auto context = session.NewContext(session.options().timeout_given ? absl::ZeroDuration() : kColdReads);
     status = session.ToStatus(session.admin().DismissDeadLetters(context.get(), request, &batch), *context);
     for (const admin::v1::StoredMessage& letter : batch.letters()) SayResult(ToJson(letter.message(), letter.body_bytes(), result), "", json);
     dismissed += batch.letters_size();
     request.set_page(batch.next_page());
+    std::cout << std::flush;
+    progress.Count(dismissed, result);
   } while (status.ok() && !request.page().empty() && dismissed < arguments.max);
   if (!json && (status.ok() || dismissed > 0)) std::cout << dismissed << " " << result << "\n";
   return status;
@@ -254,7 +260,7 @@ class SendAgain {
 
   absl::Status NextBatch() {
     const bool is_paced = arguments_.rate > 0 && !arguments_.dry_run;
-    const int size = is_paced ? std::clamp(static_cast<int>(arguments_.rate / 10), 1, kServerBatch) : kServerBatch;  // ten batches a second
+    const int size = is_paced ? std::clamp(static_cast<int>(arguments_.rate / 10), 1, batch_size_) : batch_size_;  // ten batches a second
     request_.set_max_messages(std::min(size, arguments_.max - sent_));
     absl::SleepFor(next_ - absl::Now());
     next_ = absl::Now();
@@ -275,6 +281,10 @@ class SendAgain {
     if (is_paced) next_ += absl::Seconds(sent_ - before) / arguments_.rate;
     request_.set_page(batch.next_page());
     ends_run_ = batch.ends_run();
+    // A registry looks at a whole batch on each shard, also if the order of message groups lets it take only a few.
+    batch_size_ = std::clamp(2 * batch.results_size(), kSmallBatch, kPage);
+    std::cout << std::flush;
+    progress_.Count(sent_, WordForSent());
     return absl::OkStatus();
   }
 
@@ -296,15 +306,14 @@ class SendAgain {
                 << "` reaches that group alone\n";
       return;
     }
-    if (!readers_) readers_.emplace(AllReaders(session_));
-    if (!readers_->ok()) {
-      std::cerr << "warning: every group of topic " << topic << " gets these messages; they cannot be listed: " << readers_->status().message() << "\n";
+    const absl::StatusOr<std::set<std::string>> readers = GroupsThatRead(session_, topic);
+    if (!readers.ok()) {
+      std::cerr << "warning: every group of topic " << topic << " gets these messages; they cannot be listed: " << readers.status().message() << "\n";
       return;
     }
-    std::vector<std::string> others;
-    for (const Reader& reader : **readers_) {
-      if (reader.topics.contains(topic) && reader.group != session_.WholeName(arguments_.group) && reader.group != session_.WholeName("FULMAR_REDRIVE")) others.push_back(reader.group);
-    }
+    std::set<std::string> others = *readers;
+    others.erase(session_.WholeName(arguments_.group));
+    others.erase(session_.WholeName("FULMAR_REDRIVE"));
     if (others.empty()) return;
     std::cerr << "warning: other groups read topic " << topic << " and get these messages too: " << absl::StrJoin(others, ", ");
     const auto described = Describe(topic);
@@ -341,7 +350,8 @@ class SendAgain {
   const bool json_;
   admin::v1::RetryDeadLettersRequest request_;
   std::set<std::string> warned_of_;  // topics
-  std::optional<absl::StatusOr<std::vector<Reader>>> readers_;
+  common::ProgressLines progress_{is_redrive_ ? "dlq redrive" : "dlq retry"};
+  int batch_size_ = kPage;
   absl::Time next_ = absl::Now();
   int sent_ = 0, held_back_ = 0, refused_ = 0;
   bool ends_run_ = false;

@@ -203,42 +203,25 @@ absl::StatusOr<std::string> AnyTopic(Session& session) {
   return topics->topics_size() == 0 ? "" : topics->topics(0).name();
 }
 
-void LookAtMembers(Session& session, const std::string& group, Findings& findings) {
-  admin::v1::ExplainRequest request;
-  request.set_name(group);
-  const auto explained = CallInsight(session, &InsightStub::ExplainGroup, request);
-  if (!explained.ok()) return;
-  for (const std::string& difference : explained->figures().differences()) {
-    findings.Add({Verdict::kDoubtful, absl::StrCat("the members of group '", group, "' differ in their ", difference),
+void LookAtMembers(const admin::v1::GroupFigures& group, Findings& findings) {
+  for (const std::string& difference : group.differences()) {
+    findings.Add({Verdict::kDoubtful, absl::StrCat("the members of group '", group.name(), "' differ in their ", difference),
                   "unless an update is being rolled out, give all members the same subscriptions, or each kind a group of its own"});
+  }
+  for (const std::string& client : group.duplicate_ids()) {
+    findings.Add({Verdict::kDoubtful, absl::StrCat("two processes of group '", group.name(), "' get the same messages: ", client, broker::kDuplicateIdMark),
+                  "give each process an instance name of its own"});
   }
 }
 
 // A misspelt name makes a topic of its own, which nobody reads.
 void LookForReaders(Session& session, Findings& findings) {
   constexpr size_t kNamed = 10;
-  const auto topics = CallAdmin(session, &admin::v1::AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest());
-  const absl::StatusOr<std::vector<Reader>> readers = AllReaders(session);
-  if (!topics.ok() || !readers.ok()) {
-    const absl::Status& status = topics.ok() ? readers.status() : topics.status();
-    return findings.Add({Verdict::kDoubtful, absl::StrCat("cannot find out who reads the topics: ", status.message())});
-  }
-  for (const Reader& reader : *readers) {
-    if (!reader.clients.empty()) LookAtMembers(session, reader.group, findings);
-    for (const std::string& client : reader.clients) {
-      if (!client.ends_with(broker::kDuplicateIdMark)) continue;
-      findings.Add({Verdict::kDoubtful, absl::StrCat("two processes of group '", reader.group, "' get the same messages: ", client),
-                    "give each process an instance name of its own"});
-    }
-  }
-  const bool may_miss_readers = SeesOnlyOwnGroups(session);
-  std::vector<std::string> unread;
-  for (const admin::v1::Topic& topic : topics->topics()) {
-    const bool own = topic.name().starts_with('%');  // dead letters
-    const bool read = std::any_of(readers->begin(), readers->end(), [&topic](const Reader& reader) { return reader.topics.contains(topic.name()); });
-    if (own || read || (may_miss_readers && GroupsOfOtherTeams(session, topic.name()).value_or(0) > 0)) continue;
-    unread.push_back(topic.name());
-  }
+  const auto groups = FiguresOfAllGroups(session);
+  const auto topics = groups.ok() ? UnreadTopics(session) : groups.status();
+  if (!topics.ok()) return findings.Add({Verdict::kDoubtful, absl::StrCat("cannot find out who reads the topics: ", topics.status().message())});
+  for (const admin::v1::GroupFigures& group : *groups) LookAtMembers(group, findings);
+  std::vector<std::string> unread(topics->begin(), topics->end());
   if (unread.empty()) return findings.Add({Verdict::kGood, "every topic has a consumer group"});
   const size_t all = unread.size();
   unread.resize(std::min(all, kNamed));

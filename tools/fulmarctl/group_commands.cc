@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "services/common/system/progress_lines.h"
 #include "tools/fulmarctl/balance_output.h"
 #include "tools/fulmarctl/backlogs.h"
 #include "tools/fulmarctl/classic_readers.h"
@@ -335,7 +336,8 @@ absl::Status Reset(Session& session, const ResetArguments& arguments, bool json)
   if (request.has_time() && !arguments.force) {
     if (absl::Status harmless = CheckReplaySkipsNothing(session, request); !harmless.ok()) return harmless;
   }
-  const auto answer = CallAdmin(session, &AdminService::Stub::ResetGroupOffset, request);
+  const auto reset = [&] { return CallAdmin(session, &AdminService::Stub::ResetGroupOffset, request); };
+  const auto answer = common::ProgressLines("group reset-offset").Await("the shards are still writing the new positions", reset);
   if (!answer.ok()) return answer.status();
   std::cerr << risk;
   if (json) {

@@ -12,6 +12,7 @@
 #include "services/broker/api/merging_topic.h"
 #include "services/broker/api/redrive_group.h"
 #include "services/common/base/status.h"
+#include "services/common/system/progress_lines.h"
 #include "tools/fulmarctl/backlogs.h"
 #include "tools/fulmarctl/classic_readers.h"
 #include "tools/fulmarctl/commands.h"
@@ -161,6 +162,9 @@ void Count(const admin::v1::RetriedDeadLetter& result, bool is_delayed, MergeCou
 
 absl::Status SendAll(Session& session, admin::v1::RetryDeadLettersRequest request, MergeCounts& counts) {
   constexpr absl::Duration kColdReads = absl::Seconds(60);
+  constexpr int kBatch = 1000;
+  request.set_max_messages(kBatch);
+  common::ProgressLines progress("topic merge");
   do {
     admin::v1::RetryDeadLettersResponse batch;
     const auto context = session.NewContext(kColdReads);
@@ -169,6 +173,7 @@ absl::Status SendAll(Session& session, admin::v1::RetryDeadLettersRequest reques
     for (const admin::v1::RetriedDeadLetter& result : batch.results())
       Count(result, request.source().delayed(), counts);
     request.set_page(batch.next_page());
+    progress.Count(counts.delayed + counts.waiting, "messages moved");
   } while (!request.page().empty());
   return absl::OkStatus();
 }

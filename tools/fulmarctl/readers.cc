@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/common/base/status.h"
+#include "services/common/system/progress_lines.h"
 #include "tools/fulmarctl/insight_commands.h"
 
 namespace fulmar::ctl {
@@ -42,6 +43,70 @@ absl::Status Unseen(const absl::Status& status) {
                                                   "); --force deletes it anyway"));
 }
 
+// For a team's user: how many groups of other teams read the team's own topic.
+absl::StatusOr<int> GroupsOfOtherTeams(Session& session, const std::string& topic) {
+  admin::v1::ExplainRequest request;
+  request.set_name(topic);
+  FULMAR_ASSIGN_OR_RETURN(const auto answer, CallInsight(session, &InsightStub::ExplainTopic, request));
+  if (!answer.missing().empty()) return absl::UnavailableError("not all shards have said which groups read it");
+  return answer.figures().groups() - answer.readings_size() - answer.untracked_groups_size();
+}
+
+// Unlike CallInsight(), it fails if a shard is missing.
+template <class Request, class Response>
+absl::StatusOr<Response> AskAllShards(Session& session,
+                                      grpc::Status (InsightStub::*method)(grpc::ClientContext*, const Request&,
+                                                                          Response*),
+                                      const Request& request) {
+  Response response;
+  InsightStub stub(session.channel());
+  const auto context = session.NewContext();
+  const grpc::Status status = (stub.*method)(context.get(), request, &response);
+  if (!status.ok()) return session.ToStatus(status, *context);
+  if (response.missing().empty()) return response;
+  const admin::v1::MissingShard& missing = response.missing(0);
+  return absl::UnavailableError(absl::StrCat("shard '", missing.shard(), "' does not answer: ", missing.why()));
+}
+
+// Asks for one group after the other, which is slow with thousands of them. But it needs only the shards that have
+// topics of these groups.
+absl::StatusOr<std::set<std::string>> AskEachGroupWhetherItReads(Session& session, const std::string& topic) {
+  FULMAR_ASSIGN_OR_RETURN(const auto groups,
+                          CallAdmin(session, &AdminService::Stub::ListGroups, admin::v1::ListGroupsRequest()));
+  std::set<std::string> names;
+  common::ProgressLines progress(absl::StrCat("readers of topic ", topic));
+  for (int asked = 0; asked < groups.groups_size(); ++asked) {
+    progress.Count(asked, groups.groups_size(), "groups asked");
+    const absl::StatusOr<Reader> reader = ReaderOf(session, groups.groups(asked).name());
+    if (absl::IsNotFound(reader.status())) continue;  // deleted meanwhile
+    if (!reader.ok()) return reader.status();
+    if (reader->topics.contains(topic)) names.insert(reader->group);
+  }
+  return names;
+}
+
+// Without stored subscriptions, as before a cluster is finalised, the list is empty.
+absl::StatusOr<admin::v1::ListSubscriptionsResponse> SubscriptionsIfStored(Session& session, const std::string& topic) {
+  auto all = SubscriptionsOf(session, /*group=*/"", topic);
+  return absl::IsFailedPrecondition(all.status()) ? admin::v1::ListSubscriptionsResponse() : all;
+}
+
+// Gives each page of a ranking by name to `take`. A missing shard only adds a warning.
+template <class Response, class Take>
+absl::Status ReadRanking(Session& session,
+                         grpc::Status (InsightStub::*method)(grpc::ClientContext*, const admin::v1::RankRequest&,
+                                                             Response*),
+                         Take take) {
+  constexpr uint32_t kPageRows = 1000;
+  admin::v1::RankRequest request;
+  request.set_max(kPageRows);
+  for (;; request.set_skip(request.skip() + kPageRows)) {
+    FULMAR_ASSIGN_OR_RETURN(Response page, CallInsight(session, method, request));
+    take(page);
+    if (std::cmp_greater_equal(request.skip() + kPageRows, page.total())) return absl::OkStatus();
+  }
+}
+
 }  // namespace
 
 absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group) {
@@ -60,31 +125,58 @@ absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group) {
   return reader;
 }
 
-absl::StatusOr<std::vector<Reader>> AllReaders(Session& session) {
-  const auto groups = CallAdmin(session, &AdminService::Stub::ListGroups, admin::v1::ListGroupsRequest());
-  if (!groups.ok()) return groups.status();
-  std::vector<Reader> readers;
-  for (const admin::v1::Group& group : groups->groups()) {
-    absl::StatusOr<Reader> reader = ReaderOf(session, group.name());
-    if (absl::IsNotFound(reader.status())) continue;  // deleted meanwhile
-    if (!reader.ok()) return reader.status();
-    readers.push_back(*std::move(reader));
+absl::StatusOr<std::set<std::string>> GroupsThatRead(Session& session, const std::string& topic) {
+  admin::v1::ExplainRequest request;
+  request.set_name(topic);
+  const auto explained = AskAllShards(session, &InsightStub::ExplainTopic, request);
+  if (absl::IsNotFound(explained.status())) return std::set<std::string>();
+  // The shards do not list the readers of Fulmar's own topics in full, and name at most so many of another one.
+  constexpr int kMostNamed = 1000;
+  if (!explained.ok() || topic.starts_with('%') ||
+      explained->readings_size() + explained->untracked_groups_size() >= kMostNamed)
+    return AskEachGroupWhetherItReads(session, topic);
+  std::set<std::string> names(explained->untracked_groups().begin(), explained->untracked_groups().end());
+  for (const admin::v1::Reading& reading : explained->readings()) names.insert(reading.group());
+  // A broadcast group has no reading while its clients are away.
+  FULMAR_ASSIGN_OR_RETURN(const auto stored, SubscriptionsIfStored(session, topic));
+  for (const admin::v1::Subscription& subscription : stored.subscriptions()) names.insert(subscription.group());
+  return names;
+}
+
+absl::StatusOr<std::set<std::string>> UnreadTopics(Session& session) {
+  FULMAR_ASSIGN_OR_RETURN(const auto topics,
+                          CallAdmin(session, &AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest()));
+  std::set<std::string> unread;
+  for (const admin::v1::Topic& topic : topics.topics()) {
+    if (!topic.name().starts_with('%')) unread.insert(topic.name());
   }
-  return readers;
+  FULMAR_ASSIGN_OR_RETURN(const auto stored, SubscriptionsIfStored(session, /*topic=*/""));
+  for (const admin::v1::Subscription& subscription : stored.subscriptions()) unread.erase(subscription.topic());
+  if (unread.empty()) return unread;
+  // The shards also count the groups of other teams, and classic members in the mode BROADCASTING, which have no
+  // subscription.
+  const auto drop_read = [&unread](const admin::v1::RankTopicsResponse& page) {
+    for (const admin::v1::TopicFigures& topic : page.topics()) {
+      if (topic.groups() > 0) unread.erase(topic.name());
+    }
+  };
+  FULMAR_RETURN_IF_ERROR(ReadRanking(session, &InsightStub::RankTopics, drop_read));
+  return unread;
+}
+
+absl::StatusOr<std::vector<admin::v1::GroupFigures>> FiguresOfAllGroups(Session& session) {
+  std::vector<admin::v1::GroupFigures> groups;
+  const auto add = [&groups](admin::v1::RankGroupsResponse& page) {
+    for (admin::v1::GroupFigures& group : *page.mutable_groups()) groups.push_back(std::move(group));
+  };
+  FULMAR_RETURN_IF_ERROR(ReadRanking(session, &InsightStub::RankGroups, add));
+  return groups;
 }
 
 bool SeesOnlyOwnGroups(Session& session) {
   const auto caller = CallInsight(session, &InsightStub::GetCaller, admin::v1::GetCallerRequest());
   const auto shows_all = [](const std::string& right) { return right == "view" || right == "admin"; };
   return caller.ok() && caller->has_user() && std::ranges::none_of(caller->user().rights(), shows_all);
-}
-
-absl::StatusOr<int> GroupsOfOtherTeams(Session& session, const std::string& topic) {
-  admin::v1::ExplainRequest request;
-  request.set_name(topic);
-  FULMAR_ASSIGN_OR_RETURN(const auto answer, CallInsight(session, &InsightStub::ExplainTopic, request));
-  if (!answer.missing().empty()) return absl::UnavailableError("not all shards have said which groups read it");
-  return answer.figures().groups() - answer.readings_size() - answer.untracked_groups_size();
 }
 
 absl::Status CheckTopicExists(Session& session, const std::string& topic) {
@@ -126,11 +218,14 @@ absl::Status CheckSubscriptionUnused(Session& session, const std::string& group,
 }
 
 absl::Status CheckTopicUnused(Session& session, const std::string& topic) {
-  const absl::StatusOr<std::vector<Reader>> readers = AllReaders(session);
-  if (!readers.ok()) return Unseen(readers.status());
-  for (const Reader& each : *readers) {
-    if (!each.topics.contains(topic)) continue;
-    const Reader reader = WithClientsThatRead(each, topic);
+  const absl::StatusOr<std::set<std::string>> groups = GroupsThatRead(session, topic);
+  if (!groups.ok()) return Unseen(groups.status());
+  for (const std::string& group : *groups) {
+    const absl::StatusOr<Reader> each = ReaderOf(session, group);
+    if (absl::IsNotFound(each.status())) continue;  // deleted meanwhile
+    if (!each.ok()) return Unseen(each.status());
+    if (!each->topics.contains(topic)) continue;
+    const Reader reader = WithClientsThatRead(*each, topic);
     if (reader.clients.empty()) continue;
     return InUse(absl::StrCat("topic '", topic, "'"), absl::StrCat("group '", reader.group, "' with "), reader);
   }

@@ -8,6 +8,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "fulmar/admin/v1/insight.pb.h"
 #include "tools/fulmarctl/session.h"
 
 namespace fulmar::ctl {
@@ -22,13 +23,16 @@ struct Reader {
 
 // Errors: NotFound, Unavailable (a shard does not answer).
 absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group);
-// Asks for one group after the other.
-absl::StatusOr<std::vector<Reader>> AllReaders(Session& session);
+// The groups that subscribe to the topic or read it, sorted. Its calls do not grow with the other groups of the
+// cluster.
+absl::StatusOr<std::set<std::string>> GroupsThatRead(Session& session, const std::string& topic);
+// The topics that no group of any team reads, without those of retries and dead letters.
+absl::StatusOr<std::set<std::string>> UnreadTopics(Session& session);
+// With thousands of groups, they are up to five seconds old.
+absl::StatusOr<std::vector<admin::v1::GroupFigures>> FiguresOfAllGroups(Session& session);
 
-// Whether the user is a team's, with `manage` but without `view`. Then AllReaders() has only the team's groups.
+// Whether the user is a team's, with `manage` but without `view`. Then lists have only the team's groups.
 bool SeesOnlyOwnGroups(Session& session);
-// For such a user: how many groups of other teams read the team's own topic.
-absl::StatusOr<int> GroupsOfOtherTeams(Session& session, const std::string& topic);
 
 // Errors: NotFound, Unavailable.
 absl::Status CheckTopicExists(Session& session, const std::string& topic);

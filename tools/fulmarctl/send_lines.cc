@@ -1,7 +1,5 @@
 #include "tools/fulmarctl/send_lines.h"
 
-#include <unistd.h>
-
 #include <atomic>
 #include <chrono>
 #include <cstdio>
@@ -15,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "services/common/base/status.h"
+#include "services/common/system/progress_lines.h"
 #include "tools/fulmarctl/messaging.h"
 #include "tools/fulmarctl/output.h"
 #include "tools/fulmarctl/stop_signals.h"
@@ -30,7 +29,7 @@ bool ReadBodyLine(std::FILE* input, size_t max_bytes, std::string& line) {
   return c != EOF || (!line.empty() && std::ferror(input) == 0);
 }
 
-// Counts the answers, and shows the progress on a terminal. Threads: any, but Report() only after the last answer.
+// Counts the answers, and shows the progress. Threads: any, but Report() only after the last answer.
 class LineTally {
  public:
   void Add(uint64_t line, size_t bytes, const absl::StatusOr<client::SendReceipt>& sent) {
@@ -42,14 +41,13 @@ class LineTally {
       error_line_ = line;
       error_ = sent.status();
     }
-    if (is_shown_ && absl::Now() >= next_show_) Show();
+    progress_.Count(static_cast<int64_t>(stored_), "messages stored");
   }
 
   bool has_failed() const { return failed_ > 0; }
 
   // `stopped_after`: the last line that was taken, unless the input was read to its end.
   absl::Status Report(const std::string& topic, std::optional<uint64_t> stopped_after, bool json) const {
-    if (is_shown_) std::cerr << kClearLine;
     if (json) {
       nlohmann::ordered_json out = {
           {"topic", topic}, {"stored", stored_}, {"bytes", bytes_}, {"dropped", dropped_}, {"failed", failed_.load()}};
@@ -66,22 +64,12 @@ class LineTally {
   }
 
  private:
-  static constexpr char kClearLine[] = "\r\x1b[K";
-
   std::string Stored() const {
     return absl::StrCat("stored ", stored_, stored_ == 1 ? " message (" : " messages (", BytesText(bytes_), ")");
   }
 
-  void Show() {
-    const absl::Time now = absl::Now();
-    next_show_ = now + absl::Milliseconds(200);
-    std::cerr << absl::StrCat(kClearLine, Stored(), ", ", absl::Seconds(stored_) / (now - begun_), " a second");
-  }
-
-  const bool is_shown_ = isatty(STDERR_FILENO) != 0;
-  const absl::Time begun_ = absl::Now();
   std::mutex mutex_;
-  absl::Time next_show_ = begun_;
+  common::ProgressLines progress_{"send"};
   uint64_t stored_ = 0, dropped_ = 0, bytes_ = 0, error_line_ = 0;
   std::atomic<uint64_t> failed_ = 0;
   absl::Status error_;

@@ -190,23 +190,8 @@ absl::Status UndeleteSubscription(Session& session, const SubscriptionArguments&
   return absl::OkStatus();
 }
 
-absl::Status ListUnread(Session& session, const admin::v1::ListSubscriptionsResponse& all, bool json) {
-  FULMAR_ASSIGN_OR_RETURN(const auto topics,
-                          CallAdmin(session, &AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest()));
-  std::set<std::string> unread;
-  for (const admin::v1::Topic& topic : topics.topics()) {
-    if (!topic.name().starts_with('%')) unread.insert(topic.name());  // those are retries and dead letters
-  }
-  for (const Subscription& subscription : all.subscriptions()) unread.erase(subscription.topic());
-  // Classic members in the mode BROADCASTING read without a subscription.
-  FULMAR_ASSIGN_OR_RETURN(const auto readers, unread.empty() ? std::vector<Reader>() : AllReaders(session));
-  for (const Reader& reader : readers) {
-    for (const std::string& topic : reader.topics) unread.erase(topic);
-  }
-  for (const std::string& topic : SeesOnlyOwnGroups(session) ? unread : std::set<std::string>()) {
-    FULMAR_ASSIGN_OR_RETURN(const int others, GroupsOfOtherTeams(session, topic));
-    if (others > 0) unread.erase(topic);
-  }
+absl::Status ListUnread(Session& session, bool json) {
+  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> unread, UnreadTopics(session));
   std::vector<std::vector<std::string>> rows;
   for (const std::string& name : unread) rows.push_back({name});
   std::cout << (json ? ordered_json(unread).dump() + "\n" : Table({"TOPIC THAT NOBODY READS"}, rows));
@@ -220,8 +205,8 @@ absl::Status CheckNamesExist(Session& session, const SubscriptionArguments& argu
 }
 
 absl::Status ListSubscriptions(Session& session, const SubscriptionArguments& arguments, bool json) {
+  if (arguments.unread) return ListUnread(session, json);
   FULMAR_ASSIGN_OR_RETURN(auto all, SubscriptionsOf(session, arguments.group, arguments.topic));
-  if (arguments.unread) return ListUnread(session, all, json);
   if (all.subscriptions().empty()) FULMAR_RETURN_IF_ERROR(CheckNamesExist(session, arguments));
   std::sort(all.mutable_subscriptions()->pointer_begin(), all.mutable_subscriptions()->pointer_end(),
             [](const Subscription* a, const Subscription* b) {

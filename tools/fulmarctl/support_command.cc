@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "fulmar/version.h"
 #include "services/common/grpc/json_options.h"
+#include "services/common/system/progress_lines.h"
 #include "tools/fulmarctl/cluster_report.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/output.h"
@@ -56,7 +57,9 @@ ordered_json Collect(Session& session, absl::Status& failed) {
   out["groups"] = Answer(session, failed, &AdminService::Stub::ListGroups, admin::v1::ListGroupsRequest(), &groups);
   absl::Status described;  // a shard that is away would let each group wait
   out["groupStates"] = ordered_json::object();
+  common::ProgressLines progress("support-bundle");
   for (const admin::v1::Group& group : groups.groups()) {
+    progress.Count(static_cast<int64_t>(out["groupStates"].size()), "groups described");
     if (out["groupStates"].size() == kMostGroups || absl::IsUnavailable(described) ||
         absl::IsDeadlineExceeded(described))
       break;

@@ -56,6 +56,7 @@ struct RetryLettersCommand {
   struct Redrive {
     std::string to;                           // empty: each to the topic that it came from
     std::vector<std::string> allowed_topics;  // letters for others are refused, except in a preview
+    bool allows_any_topic = false;
   };
   std::optional<Redrive> redrive = std::nullopt;
 };
@@ -67,8 +68,8 @@ struct RetriedLetter {
   Outcome outcome = Outcome::kRetried;
   std::string error;
   std::string topic;  // under which the group gets it
-  std::string
-      copy;  // if it was refused because this shard lacks that topic: for StoreRetry() or StoreRedrive() of another one
+  // If it was refused because this shard lacks that topic: for StoreRetries() or StoreRedrives() of another one.
+  std::string copy;
 };
 
 struct RetriedLetters {
@@ -89,10 +90,11 @@ class DeadLetterCalls {
 
   // One batch. Errors: those of a send, such as a full disk; repeat the batch then.
   virtual void RetryDeadLetters(RetryLettersCommand command, index::Done<RetriedLetters> done) = 0;
-  // The two steps for a dead letter whose topic is on another shard.
-  virtual void StoreRetry(std::string group, std::string copy, index::DoneStatus done) = 0;
-  virtual void StoreRedrive(std::string topic, std::string copy, index::DoneStatus done) = 0;
-  virtual void MarkRetried(LettersOf letters, LetterPlace place, index::DoneStatus done) = 0;
+  // The two steps for dead letters whose topic is on another shard. The first one stores the copies in their order, and
+  // stops at one that it cannot store at once. `done` gets how many it has stored, or the error of the first copy.
+  virtual void StoreRetries(std::string group, std::vector<std::string> copies, index::Done<size_t> done) = 0;
+  virtual void StoreRedrives(std::string topic, std::vector<std::string> copies, index::Done<size_t> done) = 0;
+  virtual void MarkRetried(LettersOf letters, std::vector<LetterPlace> places, index::DoneStatus done) = 0;
   // Gives these letters up. Unlike a letter that was sent again, they do not wait again after a restore.
   virtual void DismissLetters(LettersOf letters, std::vector<LetterPlace> places, index::DoneStatus done) = 0;
 };

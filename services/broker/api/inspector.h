@@ -103,6 +103,7 @@ class Inspector {
     int32_t consumers = 0;
     std::vector<std::string> differences;  // between its members, in words
     std::vector<std::string> untracked_topics;
+    std::vector<std::string> duplicate_ids;  // that two of its processes use
     int64_t dead_letters = 0, waiting_dead_letters = 0;
   };
   struct QueueMove {

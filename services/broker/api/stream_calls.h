@@ -28,6 +28,7 @@ class SendChain {
     ++next_;
     return true;
   }
+  bool HasEntered(uint64_t number) const { return number < next_; }
   // The stream calls this inside the callback of each send. One that a full topic drops succeeds without Enter().
   void Answered(uint64_t number, bool succeeded) {
     if (!succeeded) first_failed_ = std::min(first_failed_, number);

@@ -317,7 +317,7 @@ class MovesModel {
     for (const RetriedLetter& one : found->results) {
       Compare();
       const LetterPlace place{one.letter.queue, one.letter.offset};
-      ASSERT_EQ(world_.Do([&](auto done) { world_.shard->MarkRetried(preview.letters, place, done); }),
+      ASSERT_EQ(world_.Do([&](auto done) { world_.shard->MarkRetried(preview.letters, {place}, done); }),
                 absl::OkStatus());
       --dead_[group];
     }

@@ -32,15 +32,20 @@ void Handover::WriteAll(uint64_t id) {
 
 void Handover::PauseAndTransfer(uint64_t id) {
   if (!IsUnderWay(id) || std::exchange(context_.pauses_for_handover, true)) return;
+  context_.copies.WhenNone([this, id] { Transfer(id); });
+  context_.After(2 * context_.options.progress_write_timeout, [this, id] {
+    if (IsUnderWay(id)) End(absl::DeadlineExceededError("the other replica did not take over"));
+  });
+}
+
+void Handover::Transfer(uint64_t id) {
+  if (!IsUnderWay(id)) return;
   // The next leader learns from the offset service what is out at clients.
   with_.departures.NoteReceived();
   with_.progress.WhenKept([this, id](const absl::Status& kept) {
     if (!IsUnderWay(id)) return;
     const absl::Status asked = kept.ok() ? context_.log->TransferLeader(under_way_->to) : kept;
     if (!asked.ok()) End(asked);
-  });
-  context_.After(2 * context_.options.progress_write_timeout, [this, id] {
-    if (IsUnderWay(id)) End(absl::DeadlineExceededError("the other replica did not take over"));
   });
 }
 

@@ -14,8 +14,8 @@
 
 namespace fulmar::broker {
 
-// Hands the lead to another replica: waits for removals, writes all progress, pauses deliveries, writes the rest, and
-// then asks the log.
+// Hands the lead to another replica: waits for removals, writes all progress, pauses deliveries, waits for the copies
+// that are under way, writes the rest, and then asks the log.
 // Owns: the handover that is under way, and ShardContext::pauses_for_handover. Borrows: everything given.
 // Threads: the shard's.
 // Invariants: there is one handover at a time, and deliveries pause only during one.
@@ -44,6 +44,7 @@ class Handover {
   bool IsUnderWay(uint64_t id) const { return under_way_.has_value() && under_way_->id == id; }
   void WriteAll(uint64_t id);
   void PauseAndTransfer(uint64_t id);
+  void Transfer(uint64_t id);
 
   ShardContext& context_;
   const ShardPhase& phase_;

@@ -10,6 +10,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/duplicate_id.h"
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/base/store_times.h"
 #include "services/broker/groups/backlog.h"
@@ -159,6 +160,7 @@ class ShardInspector final : public Inspector {
       for (auto& [topic, reading] : by_topic)
         reading.filters_differ = std::ranges::count(differences.topics, topic) > 0;
       row.untracked_topics = UntrackedTopicsOf(row.name);
+      if (members_.Has(row.name)) row.duplicate_ids = DuplicateIdsAmong(members_.ClientsOf(row.name));
       CountDeadLetters(row);
     }
     for (auto& [topic, reading] : by_topic) row.readings.push_back(std::move(reading));

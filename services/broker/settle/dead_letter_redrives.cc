@@ -1,23 +1,69 @@
-// The part of DeadLetterRetries that sends dead letters to a topic, for all its groups. They go one after the other,
-// because a topic may refuse any of them, and the next one must not overtake a letter that it will take later.
+// The part of DeadLetterRetries that sends dead letters to a topic, for all its groups. A topic may refuse any of them,
+// and the next one must not overtake a letter that it will take later. So they go in runs: a run shares one sync, and
+// ends with the first letter that does not enter the log at once.
 #include <algorithm>
+#include <memory>
+#include <optional>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/stream_calls.h"
 #include "services/broker/delivery/topic_moves.h"
 #include "services/broker/send/placement.h"
 #include "services/broker/settle/dead_letter_retries.h"
+#include "services/broker/settle/dead_letter_store.h"
 #include "services/broker/settle/redriven_message.h"
+#include "services/common/base/errors.h"
 
 namespace fulmar::broker {
 namespace {
 
 using LetterOutcome = RetriedLetter::Outcome;
 
-absl::Status WasStored(const std::string& topic, const absl::StatusOr<std::vector<SendOutcome>>& sent) {
-  if (!sent.ok()) return sent.status();
+constexpr size_t kLettersOfRun = 500;  // They take one step of one or two milliseconds.
+
+// A lack of room passes, so the letters of a message group must not go on after it.
+absl::Status WasStored(const std::string& topic, bool has_group, const absl::StatusOr<std::vector<SendOutcome>>& sent) {
+  if (!sent.ok()) {
+    const bool exceeds_capacity = V2CodeOf(sent.status()) == V2CodeOf(errors::PayloadTooLarge(""));
+    return exceeds_capacity ? errors::TooManyRequests(sent.status().message()) : sent.status();
+  }
   if (!sent->front().status.ok() || sent->front().offset >= 0) return sent->front().status;
-  return absl::FailedPreconditionError(absl::StrCat("dropped, because topic '", topic, "' is full"));
+  const std::string dropped = absl::StrCat("dropped, because topic '", topic, "' is full");
+  return has_group ? absl::ResourceExhaustedError(dropped) : absl::FailedPreconditionError(dropped);
+}
+
+// Sends letters without waiting for the answers. Each is a send of its own, because letters differ in their topics,
+// queues and types, and a topic has room and quota for any number of them. None is stored after one that has failed.
+class SendRun {
+ public:
+  explicit SendRun(Sender& sender) : sender_(sender) {}
+
+  // Returns false if the letter was refused or has to wait, which ends the run. `done` may run before this returns.
+  template <class Answer>
+  bool Add(SendCommand send, Answer done) {
+    const uint64_t number = sent_++;
+    send.chain = chain_;
+    send.number_in_chain = number;
+    auto answer = [chain = chain_, number, topic = send.topic, has_group = send.messages.front().group_hash != 0,
+                   done = std::move(done)](const absl::StatusOr<std::vector<SendOutcome>>& sent) mutable {
+      const absl::Status stored = WasStored(topic, has_group, sent);
+      chain->Answered(number, stored.ok());
+      done(stored);
+    };
+    sender_.Send(std::move(send), std::move(answer));
+    return chain_->HasEntered(number);
+  }
+
+ private:
+  Sender& sender_;
+  std::shared_ptr<SendChain> chain_ = std::make_shared<SendChain>();
+  uint64_t sent_ = 0;
+};
+
+bool AllowsTopic(const RetryLettersCommand::Redrive& redrive, const std::string& topic) {
+  return redrive.allows_any_topic || std::ranges::contains(redrive.allowed_topics, topic);
 }
 
 absl::Status TopicIsNotHere() {
@@ -41,35 +87,68 @@ void DeadLetterRetries::BeginRedrive(const Running& batch) {
       if (result.error == kHeldByAnotherRun) EndRunAt(*batch, i);
     } else if (result.topic.empty()) {
       RefuseLetter(result, "it does not say where it came from; name a topic with --to");
-    } else if (!command.is_preview && !std::ranges::count(command.redrive->allowed_topics, result.topic)) {
+    } else if (!command.is_preview && !AllowsTopic(*command.redrive, result.topic)) {
       RefuseLetter(result, "it has become a dead letter just now; repeat the command");
     } else if (!command.is_preview && !command.letters.are_timers()) {
       batch->holds[i] = MarksOf(command.letters, result.letter.queue)->progress.Hold(result.letter.offset);
     }
   }
-  RedriveNext(batch);
+  LookUpTopics(batch, 0);
 }
 
-void DeadLetterRetries::RedriveNext(const Running& batch) {
+void DeadLetterRetries::LookUpTopics(const Running& batch, size_t from) {
   if (batch->life.is_over()) return batch->Interrupt();
-  std::vector<RetriedLetter>& results = batch->answer.results;
-  while (batch->at < results.size() && results[batch->at].outcome != LetterOutcome::kRetried) ++batch->at;
-  if (batch->at >= results.size()) return EndWhenKept(batch);
-  RetriedLetter& result = results[batch->at];
-  if (batch->looked_up.insert(result.topic).second) {  // it may have been made or deleted just now
-    return definitions_.WithCurrentTopic(result.topic, [this, batch](const absl::StatusOr<Topic*>& topic) {
-      topic.ok() || absl::IsNotFound(topic.status()) ? RedriveNext(batch) : OnRedriven(batch, topic.status());
+  const std::vector<RetriedLetter>& results = batch->answer.results;
+  for (size_t at = from; at < results.size(); ++at) {
+    if (results[at].outcome != LetterOutcome::kRetried || !batch->looked_up.insert(results[at].topic).second) continue;
+    return definitions_.WithCurrentTopic(results[at].topic, [this, batch, at](const absl::StatusOr<Topic*>& topic) {
+      if (topic.ok() || absl::IsNotFound(topic.status())) return LookUpTopics(batch, at + 1);
+      OnRedriven(batch, at, topic.status());
+      batch->last.has_value() ? RedriveRun(batch) : LookUpTopics(batch, at + 1);
     });
   }
+  RedriveRun(batch);
+}
+
+void DeadLetterRetries::RedriveRun(const Running& batch) {
+  if (batch->life.is_over()) return batch->Interrupt();
+  if (!batch->failure.ok()) return batch->End(batch->failure);
+  const std::vector<RetriedLetter>& results = batch->answer.results;
+  if (batch->last.has_value()) EndRunAt(*batch, *batch->last);
+  if (batch->at >= results.size()) return EndWhenKept(batch);
+  batch->unfinished = 1;
+  context_.copies.Begin();
+  SendRun run(sender_);
+  for (const size_t end = batch->at + kLettersOfRun; batch->at < std::min(end, batch->last.value_or(results.size()));) {
+    const size_t at = batch->at++;
+    std::optional<SendCommand> send = PrepareRedrive(batch, at);
+    if (!send.has_value()) continue;
+    ++batch->unfinished;
+    const auto answered = [this, batch, at](const absl::Status& stored) {
+      OnRedriven(batch, at, stored);
+      EndPartOfRun(batch);
+    };
+    if (!run.Add(*std::move(send), answered)) break;
+  }
+  if (batch->at == batch->last) ++batch->at;  // That letter has its answer, because its topic could not be looked up.
+  EndPartOfRun(batch);
+}
+
+std::optional<SendCommand> DeadLetterRetries::PrepareRedrive(const Running& batch, size_t at) {
+  RetriedLetter& result = batch->answer.results[at];
+  if (result.outcome != LetterOutcome::kRetried) return std::nullopt;
   std::optional<SendCommand> send = RedriveHere(result.topic, *ParseMessageRecord(result.letter.record.view()));
   if (!send.has_value()) {
     result.copy = result.letter.record.view();
-    return OnRedriven(batch, TopicIsNotHere());
+    OnRedriven(batch, at, TopicIsNotHere());
+  } else if (batch->command.is_preview) {
+    OnRedriven(batch, at, CheckPlaces(*context_.state.FindTopic(result.topic), *send, context_.options));
+  } else if (!context_.MayCopy()) {
+    OnRedriven(batch, at, CopiesArePaused());
+  } else {
+    return send;
   }
-  if (batch->command.is_preview)
-    return OnRedriven(batch, CheckPlaces(*context_.state.FindTopic(result.topic), *send, context_.options));
-  sender_.Send(*std::move(send),
-               [this, batch, topic = result.topic](const auto& sent) { OnRedriven(batch, WasStored(topic, sent)); });
+  return std::nullopt;
 }
 
 std::optional<SendCommand> DeadLetterRetries::RedriveHere(const std::string& name, const MessageView& letter) {
@@ -80,19 +159,26 @@ std::optional<SendCommand> DeadLetterRetries::RedriveHere(const std::string& nam
   return send;
 }
 
-void DeadLetterRetries::OnRedriven(const Running& batch, const absl::Status& stored) {
-  if (batch->life.is_over()) return batch->Interrupt();
-  const size_t at = batch->at++;
+void DeadLetterRetries::OnRedriven(const Running& batch, size_t at, const absl::Status& stored) {
+  if (batch->life.is_over()) return;
   RetriedLetter& result = batch->answer.results[at];
   EndHold(*batch, result, batch->holds[at], stored.ok());
-  if (!stored.ok()) RefuseLetter(result, stored.message());
-  if (!stored.ok() && !RefusesOnlyThisLetter(stored)) EndRunAt(*batch, at);
-  if (stored.ok() && !batch->command.is_preview && batch->command.letters.are_timers()) {
-    return RecallTimer(batch->command.letters, result.letter.offset, [this, batch](const absl::Status& recalled) {
-      recalled.ok() ? context_.Post([this, batch] { RedriveNext(batch); }) : batch->End(recalled);
+  if (!stored.ok()) {
+    RefuseLetter(result, stored.message());
+    if (!RefusesOnlyThisLetter(stored)) batch->last = std::min(at, batch->last.value_or(at));
+  } else if (!batch->command.is_preview && batch->command.letters.are_timers()) {
+    ++batch->unfinished;
+    RecallTimer(batch->command.letters, result.letter.offset, [this, batch](const absl::Status& recalled) {
+      batch->failure.Update(recalled);
+      EndPartOfRun(batch);
     });
   }
-  context_.Post([this, batch] { RedriveNext(batch); });
+}
+
+void DeadLetterRetries::EndPartOfRun(const Running& batch) {
+  if (--batch->unfinished > 0) return;
+  context_.copies.End();
+  context_.Post([this, batch] { RedriveRun(batch); });
 }
 
 void DeadLetterRetries::EndRunAt(LetterBatch& batch, size_t last) {
@@ -103,18 +189,23 @@ void DeadLetterRetries::EndRunAt(LetterBatch& batch, size_t last) {
   batch.answer.ends_run = true;
 }
 
-void DeadLetterRetries::StoreRedrive(const std::string& topic, std::string letter, DoneStatus done) {
-  definitions_.WithCurrentTopic(topic, [this, topic, letter = std::move(letter), life = life_.watch(),
+void DeadLetterRetries::StoreRedrives(const std::string& topic, std::vector<std::string> copies, Done<size_t> done) {
+  definitions_.WithCurrentTopic(topic, [this, topic, copies = std::move(copies), life = life_.watch(),
                                         done = std::move(done)](const absl::StatusOr<Topic*>& found) mutable {
-    const absl::StatusOr<MessageView> view = ParseMessageRecord(letter);
-    if (!view.ok()) return std::move(done)(errors::MessageCorrupted(view.status().message()));
     if (!found.ok()) return std::move(done)(found.status());
-    std::optional<SendCommand> send = life.is_over() ? std::nullopt : RedriveHere(topic, *view);
-    if (!send.has_value())
-      return std::move(done)(errors::HaNotAvailable(absl::StrCat("topic '", topic, "' takes no messages here now")));
-    sender_.Send(*std::move(send), [topic, done = std::move(done)](const auto& sent) mutable {
-      std::move(done)(WasStored(topic, sent));
-    });
+    const auto stored = std::make_shared<StoredCopies>(std::move(done));
+    SendRun run(sender_);
+    for (const std::string& copy : copies) {
+      const auto answered = stored->Expect();
+      const absl::StatusOr<MessageView> view = ParseMessageRecord(copy);
+      std::optional<SendCommand> send = life.is_over() || !view.ok() ? std::nullopt : RedriveHere(topic, *view);
+      if (!send.has_value()) {
+        answered(view.ok() ? errors::HaNotAvailable(absl::StrCat("topic '", topic, "' takes no messages here now"))
+                           : errors::MessageCorrupted(view.status().message()));
+      }
+      if (!send.has_value() || !run.Add(*std::move(send), answered)) break;
+    }
+    stored->EndOne();
   });
 }
 

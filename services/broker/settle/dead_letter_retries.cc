@@ -1,6 +1,7 @@
 #include "services/broker/settle/dead_letter_retries.h"
 
 #include <algorithm>
+#include <memory>
 #include <string_view>
 #include <utility>
 
@@ -8,10 +9,12 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
+#include "services/broker/settle/dead_letter_store.h"
 #include "services/broker/settle/redriven_message.h"
 #include "services/broker/state/message_retries.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/status.h"
 
 namespace fulmar::broker {
 namespace {
@@ -33,6 +36,52 @@ bool IsBeingSent(const Flight* flight) {
   if (flight == nullptr) return false;
   return flight->state == Flight::State::kHeld ||
          (flight->state == Flight::State::kOut && !flight->nacked && !flight->ready);
+}
+
+// Reads the entries of queues in runs, for a caller who asks for rising places.
+class EntriesAhead {
+ public:
+  EntriesAhead(const QueueEntries& index, size_t run) : index_(index), run_(static_cast<int64_t>(run)) {}
+
+  // Null: the queue has no such entry.
+  absl::StatusOr<const index::QueueEntry*> At(const Queue& queue, int64_t offset) {
+    if (offset >= queue.counters.next) return nullptr;
+    if (&queue != queue_ || offset >= end_) {
+      queue_ = &queue;
+      end_ = std::min(offset + run_, queue.counters.next);
+      FULMAR_ASSIGN_OR_RETURN(entries_, index_.Read(queue.id, offset, end_, static_cast<size_t>(run_)));
+    }
+    const auto found = std::ranges::lower_bound(entries_, offset, {}, &index::QueueEntry::offset);
+    return found == entries_.end() || found->offset != offset ? nullptr : &*found;
+  }
+
+ private:
+  const QueueEntries& index_;
+  int64_t run_;
+  const Queue* queue_ = nullptr;
+  int64_t end_ = 0;
+  std::vector<index::QueueEntry> entries_;
+};
+
+// Letters for which the batch has no room are left to the next one.
+void TakeSelected(LetterBatch& batch, std::vector<MessageToRead> read) {
+  const std::string topic = batch.command.letters.topic();
+  for (MessageToRead& one : read) {
+    if (batch.answer.results.size() >= batch.command.max_messages) {
+      batch.command.page.from = {one.queue.queue, one.entry.offset};
+      return;
+    }
+    const absl::StatusOr<MessageView> letter = one.body.ok() ? ParseMessageRecord(one.body->view()) : one.body.status();
+    if (letter.ok() ? !IsSelected(batch.command, *letter) : absl::IsNotFound(letter.status())) continue;
+    RetriedLetter& result = batch.answer.results.emplace_back();
+    result.letter.topic = topic;
+    if (one.body.ok()) result.letter.record = *std::move(one.body);
+    result.letter.queue = one.queue.queue;
+    result.letter.offset = one.entry.offset;
+    result.letter.store_time_ms = one.entry.store_time_ms;
+    if (!letter.ok())
+      RefuseLetter(result, absl::StrCat("offset ", one.entry.offset, " cannot be read: ", letter.status().message()));
+  }
 }
 
 }  // namespace
@@ -87,47 +136,46 @@ std::optional<LetterPlace> DeadLetterRetries::NextPlace(const LetterBatch& batch
 
 void DeadLetterRetries::Select(const Running& batch) {
   if (batch->life.is_over()) return batch->Interrupt();
-  RetryLettersCommand& command = batch->command;
-  const Topic* const topic = context_.state.FindTopic(command.letters.topic());
-  if (topic != nullptr && command.letters.are_timers()) return SelectTimers(batch, *topic);
-  for (std::optional<LetterPlace> at; topic != nullptr && (at = NextPlace(*batch, *topic));) {
-    if (at->queue >= std::ssize(topic->queues)) break;
-    if (batch->is_full()) {
-      batch->answer.next = command.page;
+  const Topic* const topic = context_.state.FindTopic(batch->command.letters.topic());
+  if (topic == nullptr) return EndSelection(batch);
+  if (batch->command.letters.are_timers()) return SelectTimers(batch, *topic);
+  absl::StatusOr<std::vector<MessageToRead>> candidates = NextCandidates(*batch, *topic);
+  if (!candidates.ok()) return batch->End(candidates.status());
+  if (candidates->empty()) return EndSelection(batch);
+  ReadMessages(context_, *std::move(candidates), [this, batch](std::vector<MessageToRead> read) {
+    TakeSelected(*batch, std::move(read));
+    context_.Post([this, batch] { Select(batch); });
+  });
+}
+
+absl::StatusOr<std::vector<MessageToRead>> DeadLetterRetries::NextCandidates(LetterBatch& batch, const Topic& topic) {
+  RetryLettersCommand& command = batch.command;
+  // The runs of a selection that takes few letters double, however little room the batch has.
+  const size_t run = std::max(command.max_messages - batch.answer.results.size(), static_cast<size_t>(batch.looked_at));
+  EntriesAhead entries(context_.state.index(), command.only ? 1 : run);
+  std::vector<MessageToRead> candidates;
+  for (std::optional<LetterPlace> at; (at = NextPlace(batch, topic)) && at->queue < std::ssize(topic.queues);) {
+    if (batch.is_full() || candidates.size() == run) {
+      if (candidates.empty()) batch.answer.next = command.page;
       break;
     }
-    ++batch->looked_at;
+    ++batch.looked_at;
     command.page.from = {at->queue, at->offset + 1};
-    const Queue& queue = *topic->queues[static_cast<size_t>(at->queue)];
+    const Queue& queue = *topic.queues[static_cast<size_t>(at->queue)];
     const SubscribedQueue* const marks = MarksOf(command.letters, at->queue);
     if (at->offset < queue.counters.min || (!command.only && marks != nullptr && marks->progress.Done(at->offset)))
       continue;
-    if (IsConsumed(command.letters, *topic, *at)) continue;
-    const auto entries = context_.state.index().Read(queue.id, at->offset, at->offset + 1, 1);
-    if (!entries.ok()) return batch->End(entries.status());
-    if (entries->empty()) continue;
-    if (entries->front().store_time_ms <= command.page.until_ms) return Read(batch, queue.id, entries->front());
-    command.page.from = {at->queue + 1, 0};
-  }
-  EndSelection(batch);
-}
-
-void DeadLetterRetries::Read(const Running& batch, index::QueueId queue, const index::QueueEntry& entry) {
-  batch->bytes_read += SizeOfMessage(context_, entry);
-  ReadMessage(context_, queue, entry, [this, batch, queue, entry](const absl::StatusOr<common::SharedBytes>& record) {
-    const absl::StatusOr<MessageView> letter = record.ok() ? ParseMessageRecord(record->view()) : record.status();
-    if (letter.ok() ? IsSelected(batch->command, *letter) : !absl::IsNotFound(letter.status())) {
-      RetriedLetter& result = batch->answer.results.emplace_back();
-      result.letter.topic = batch->command.letters.topic();
-      result.letter.record = record.value_or(common::SharedBytes());
-      result.letter.queue = queue.queue;
-      result.letter.offset = entry.offset;
-      result.letter.store_time_ms = entry.store_time_ms;
-      if (!letter.ok())
-        RefuseLetter(result, absl::StrCat("offset ", entry.offset, " cannot be read: ", letter.status().message()));
+    if (IsConsumed(command.letters, topic, *at)) continue;
+    FULMAR_ASSIGN_OR_RETURN(const index::QueueEntry* const entry, entries.At(queue, at->offset));
+    if (entry == nullptr) continue;
+    if (entry->store_time_ms > command.page.until_ms) {
+      command.page.from = {at->queue + 1, 0};
+      continue;
     }
-    context_.Post([this, batch] { Select(batch); });
-  });
+    batch.bytes_read += SizeOfMessage(context_, *entry);
+    candidates.push_back({.queue = queue.id, .entry = *entry});
+  }
+  return candidates;
 }
 
 bool DeadLetterRetries::MaySend(const RetryLettersCommand& command, RetriedLetter& result) {
@@ -194,10 +242,12 @@ void DeadLetterRetries::EndSelection(const Running& batch) {
 }
 
 void DeadLetterRetries::StoreAll(const Running& batch, Topic& retries) {
+  if (!context_.MayCopy()) return batch->End(CopiesArePaused());
   // Room for all or for none, so that a small one cannot overtake a large one.
   if (const absl::Status room = context_.log->CanAppend(batch->bytes_read, log::AppendClass::kUser); !room.ok())
     return batch->End(room);
   batch->unfinished = 1;
+  context_.copies.Begin();
   for (RetriedLetter& result : batch->answer.results) {
     Judge(batch->command, result);
     if (result.outcome == LetterOutcome::kRetried) Store(batch, retries, result);
@@ -232,7 +282,9 @@ void DeadLetterRetries::EndHold(const LetterBatch& batch, const RetriedLetter& r
 }
 
 void DeadLetterRetries::EndOne(const Running& batch) {
-  if (--batch->unfinished == 0) EndWhenKept(batch);
+  if (--batch->unfinished > 0) return;
+  context_.copies.End();
+  EndWhenKept(batch);
 }
 
 void DeadLetterRetries::EndWhenKept(const Running& batch) {
@@ -241,29 +293,41 @@ void DeadLetterRetries::EndWhenKept(const Running& batch) {
   progress_.WhenKept([batch](const absl::Status& kept) { batch->End(kept); });
 }
 
-void DeadLetterRetries::StoreCopy(const std::string& group, std::string copy, DoneStatus done) {
+absl::StatusOr<std::string> DeadLetterRetries::RetryFromOtherShard(const std::string& group, std::string_view copy) {
   const absl::StatusOr<MessageView> message = ParseMessageRecord(copy);
-  if (!message.ok()) return std::move(done)(errors::MessageCorrupted(message.status().message()));
+  if (!message.ok()) return errors::MessageCorrupted(message.status().message());
   MessageSource source = SourceOfCopy(*message, group);
-  if (const Topic* const topic = context_.state.FindTopic(source.topic)) {
-    if (absl::Status subscribed = CheckIsSubscribed(group, *topic); !subscribed.ok())
-      return std::move(done)(std::move(subscribed));
-  }
+  if (const Topic* const topic = context_.state.FindTopic(source.topic))
+    FULMAR_RETURN_IF_ERROR(CheckIsSubscribed(group, *topic));
   source.topic_id = 0;  // only this shard can say which subscription it belongs to
   source.generation = 0;
-  copy = EncodeRetry(context_, *message, source);
-  definitions_.WithRetryTopic(
-      group, [this, copy = std::move(copy), done = std::move(done)](absl::StatusOr<Topic*> retries) mutable {
-        if (!retries.ok()) return std::move(done)(retries.status());
-        Sender::Append(context_, **retries, *(*retries)->queues.front(), std::move(copy), log::Durability::kSync,
-                       [done = std::move(done)](const absl::StatusOr<Sender::Placed>& placed) mutable {
-                         std::move(done)(placed.status());
-                       });
-      });
+  return EncodeRetry(context_, *message, source);
+}
+
+void DeadLetterRetries::StoreRetries(const std::string& group, const std::vector<std::string>& copies,
+                                     Done<size_t> done) {
+  std::vector<std::string> records;
+  for (const std::string& copy : copies) {
+    absl::StatusOr<std::string> record = RetryFromOtherShard(group, copy);
+    if (!record.ok() && records.empty()) return std::move(done)(record.status());
+    if (!record.ok()) break;
+    records.push_back(*std::move(record));
+  }
+  definitions_.WithRetryTopic(group, [this, records = std::move(records),
+                                      done = std::move(done)](const absl::StatusOr<Topic*>& retries) mutable {
+    if (!retries.ok()) return std::move(done)(retries.status());
+    const auto stored = std::make_shared<StoredCopies>(std::move(done));
+    for (std::string& record : records) {
+      Sender::Append(context_, **retries, *(*retries)->queues.front(), std::move(record), log::Durability::kSync,
+                     [answered = stored->Expect()](const auto& placed) { answered(placed.status()); });
+      if (stored->has_refusal()) break;  // A small one must not overtake a large one.
+    }
+    stored->EndOne();
+  });
 }
 
 void DeadLetterRetries::Mark(const LettersOf& letters, std::vector<LetterPlace> places, As as, DoneStatus done) {
-  if (letters.are_timers()) return RecallTimer(letters, places.front().offset, std::move(done));
+  if (letters.are_timers()) return RecallTimers(letters, places, std::move(done));
   WithMarks(letters,
             [this, letters, places = std::move(places), as, done = std::move(done)](const absl::Status& made) mutable {
               if (!made.ok()) return std::move(done)(made);

@@ -10,6 +10,7 @@
 
 #include "services/broker/api/dead_letter_calls.h"
 #include "services/broker/base/auto_create.h"
+#include "services/broker/base/message_bodies.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/delivery/queue_changes.h"
 #include "services/broker/groups/consumers.h"
@@ -21,9 +22,9 @@
 namespace fulmar::broker {
 
 // Copies dead letters into the retry topic of their group, with new attempts and a new time to live (DeadLetterCalls).
-// A batch reads its letters one after the other, and then stores all copies at once, in their order. A redrive sends
-// them to a topic instead (dead_letter_redrives.cc). First a copy becomes durable, then its letter is marked as sent,
-// so a crash can send one twice but never skips one. Leader only.
+// A batch reads its letters in runs, and then stores all copies at once, in their order. A redrive sends them to a
+// topic instead (dead_letter_redrives.cc). First a copy becomes durable, then its letter is marked as sent, so a crash
+// can send some twice but never skips one. A clean stop waits for the marks (CopiesUnderWay). Leader only.
 class DeadLetterRetries {
  public:
   DeadLetterRetries(ShardContext& context, Consumers& consumers, AutoCreate& definitions, ProgressFlusher& progress,
@@ -37,8 +38,9 @@ class DeadLetterRetries {
         held_(held) {}
 
   void Retry(RetryLettersCommand command, Done<RetriedLetters> done);
-  void StoreCopy(const std::string& group, std::string copy, DoneStatus done);
-  void StoreRedrive(const std::string& topic, std::string letter, DoneStatus done);
+  // There is at least one copy or place.
+  void StoreRetries(const std::string& group, const std::vector<std::string>& copies, Done<size_t> done);
+  void StoreRedrives(const std::string& topic, std::vector<std::string> copies, Done<size_t> done);
   enum class As : uint8_t { kSent, kDismissed };
   void Mark(const LettersOf& letters, std::vector<LetterPlace> places, As as, DoneStatus done);
   // The shard serves no more. Batches fail at their next step.
@@ -54,7 +56,10 @@ class DeadLetterRetries {
   // The first place to look at, from the batch's page on.
   std::optional<LetterPlace> NextPlace(const LetterBatch& batch, const Topic& topic);
   void Select(const Running& batch);
-  void Read(const Running& batch, index::QueueId queue, const index::QueueEntry& entry);
+  // The next letters that may belong to the batch; none at its end. Moves its page past them.
+  absl::StatusOr<std::vector<MessageToRead>> NextCandidates(LetterBatch& batch, const Topic& topic);
+  // The record of a retry whose letter lies on another shard.
+  absl::StatusOr<std::string> RetryFromOtherShard(const std::string& group, std::string_view copy);
   // False: `result` says why not.
   bool MaySend(const RetryLettersCommand& command, RetriedLetter& result);
   // Errors: FailedPrecondition, with the remedy.
@@ -68,10 +73,15 @@ class DeadLetterRetries {
   void EndWhenKept(const Running& batch);
 
   void BeginRedrive(const Running& batch);
-  void RedriveNext(const Running& batch);
+  // Those of the results from `from` on, which may have been made or deleted just now.
+  void LookUpTopics(const Running& batch, size_t from);
+  void RedriveRun(const Running& batch);
+  // Nothing: the letter has its answer already.
+  std::optional<SendCommand> PrepareRedrive(const Running& batch, size_t at);
   // Nothing: this shard does not take the letter for that topic.
   std::optional<SendCommand> RedriveHere(const std::string& name, const MessageView& letter);
-  void OnRedriven(const Running& batch, const absl::Status& stored);
+  void OnRedriven(const Running& batch, size_t at, const absl::Status& stored);
+  void EndPartOfRun(const Running& batch);
   // The results after `last` are left for another run.
   void EndRunAt(LetterBatch& batch, size_t last);
 
@@ -80,7 +90,9 @@ class DeadLetterRetries {
   // The page's offset is a position in the log.
   void SelectTimers(const Running& batch, const Topic& topic);
   void ReadTimer(const Running& batch, int64_t id, const HeldState& timer);
+  void EndTimerRead(const Running& batch);
   void RecallTimer(const LettersOf& letters, int64_t id, DoneStatus done);
+  void RecallTimers(const LettersOf& letters, const std::vector<LetterPlace>& places, DoneStatus done);
 
   ShardContext& context_;
   Consumers& consumers_;

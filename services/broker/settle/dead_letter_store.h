@@ -8,6 +8,7 @@
 
 #include "services/broker/base/shard_context.h"
 #include "services/broker/send/sender.h"
+#include "services/common/base/errors.h"
 
 namespace fulmar::broker {
 
@@ -19,6 +20,9 @@ struct DeadLetter {
   std::optional<index::QueueId> queue;
   int64_t offset = 0;
 };
+
+// The refusal while ShardContext::MayCopy() is false.
+inline absl::Status CopiesArePaused() { return errors::HaNotAvailable("the shard is stopping, or changes its leader"); }
 
 // The one way into a group's dead-letter topic, `letters`. When the letter is durable, it is counted and traced, and
 // `done` runs. The caller ends the original only then, so a crash can leave a second letter but never none.

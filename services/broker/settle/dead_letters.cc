@@ -66,6 +66,7 @@ void DeadLetters::Append(const Key& key, const common::SharedBytes& body, Topic&
   if (!moving_.contains(key)) return;
   SubscribedQueue* queue = Find(key);
   if (queue == nullptr) return Finish(key, End::kFailed, errors::ConsumerGroupNotFound("the topic or group was deleted"));
+  if (!context_.MayCopy()) return Finish(key, End::kFailed, CopiesArePaused());
   absl::StatusOr<MessageView> message = ParseMessageRecord(body.view());
   if (!message.ok()) return Finish(key, End::kFailed, message.status());
   const MessageSource source = SourceOf(*message, queue->subscription.topic_name(), 0, queue->queue.id.queue);
@@ -74,7 +75,11 @@ void DeadLetters::Append(const Key& key, const common::SharedBytes& body, Topic&
                     .record = EncodeCopy(*message, {.topic = source.topic, .queue = source.queue}),
                     .queue = queue->queue.id,
                     .offset = std::get<2>(key)};
-  StoreDeadLetter(context_, topic, std::move(letter), [this, key](const absl::Status& stored) { Finish(key, stored.ok() ? End::kMoved : End::kFailed, stored); });
+  context_.copies.Begin();
+  StoreDeadLetter(context_, topic, std::move(letter), [this, key](const absl::Status& stored) {
+    Finish(key, stored.ok() ? End::kMoved : End::kFailed, stored);
+    context_.copies.End();
+  });
 }
 
 void DeadLetters::Finish(const Key& key, End end, const absl::Status& status) {
@@ -98,7 +103,7 @@ void DeadLetters::Finish(const Key& key, End end, const absl::Status& status) {
     context_.trace.Add(TraceKind::kGivenUp, queue->queue.id, offset, 0, queue->subscription.group_name(), queue->subscription.instance->client_id);
   } else if (end == End::kExpired && queue != nullptr) {
     context_.observer().OnExpired(queue->subscription.topic_name(), queue->subscription.group_name(), 1);
-  } else if (end == End::kFailed) {
+  } else if (end == End::kFailed && context_.MayCopy()) {
     FULMAR_LOG_EVERY(absl::Seconds(10), kWarn, "dead_letter_not_moved",
                      {{"shard", context_.options.name}, {"offset", offset}, {"error", status}});
   }

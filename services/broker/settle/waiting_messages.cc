@@ -1,6 +1,8 @@
 // The part of DeadLetterRetries that finds what still waits in an ordinary topic, for a redrive into another one.
 #include <algorithm>
+#include <memory>
 #include <utility>
+#include <vector>
 
 #include "services/broker/settle/dead_letter_retries.h"
 #include "services/broker/settle/redriven_message.h"
@@ -37,33 +39,62 @@ void DeadLetterRetries::SelectTimers(const Running& batch, const Topic& topic) {
   const HeldMessages& held = context_.state.held();
   const LogPosition end = context_.state.applied().position;
   int64_t& next = batch->command.page.from.offset;
-  for (LogPosition from = std::max(LogPosition{next}, context_.log->Stats().begin); from < end;) {
-    if (batch->is_full()) {
-      batch->answer.next = batch->command.page;
-      break;
-    }
+  batch->unfinished = 1;
+  for (LogPosition from = std::max(LogPosition{next}, context_.log->Stats().begin); from < end && !batch->is_full();) {
+    const size_t room = batch->command.max_messages - batch->answer.results.size();
     ++batch->looked_at;
-    const std::vector<HeldMessages::BodyAt> bodies = held.NextBodies(from, end, 1);
+    for (const HeldMessages::BodyAt& body : held.NextBodies(from, end, room)) {
+      if (batch->bytes_read >= LetterBatch::kMaxBytesRead) {
+        from = body.position;
+        break;
+      }
+      ++batch->looked_at;
+      const std::optional<HeldState> state = held.Find(body.id);
+      if (state && IsTimerOf(*state, topic)) ReadTimer(batch, body.id, *state);
+    }
     next = from.value;
-    const std::optional<HeldState> state = bodies.empty() ? std::nullopt : held.Find(bodies.front().id);
-    if (state && IsTimerOf(*state, topic)) return ReadTimer(batch, bodies.front().id, *state);
   }
-  EndSelection(batch);
+  if (batch->is_full() && LogPosition{next} < end) batch->answer.next = batch->command.page;
+  EndTimerRead(batch);
 }
 
 void DeadLetterRetries::ReadTimer(const Running& batch, int64_t id, const HeldState& timer) {
   batch->bytes_read += timer.body_bytes;
-  const auto add = [this, batch, id, due_ms = timer.due_ms](const absl::StatusOr<common::SharedBytes>& body) {
+  ++batch->unfinished;
+  const size_t at = batch->answer.results.size();
+  FoundMessage& found = batch->answer.results.emplace_back().letter;
+  found.topic = batch->command.letters.topic();
+  found.offset = id;
+  found.due_ms = timer.due_ms;
+  const auto fill = [this, batch, at, due_ms = timer.due_ms](const absl::StatusOr<common::SharedBytes>& body) {
     absl::StatusOr<std::string> message = MessageOfTimer(body, due_ms);
-    if (!message.ok()) return batch->End(message.status());
-    FoundMessage& found = batch->answer.results.emplace_back().letter;
-    found.topic = batch->command.letters.topic();
-    found.record = common::SharedBytes(*std::move(message));
-    found.offset = id;
-    found.due_ms = due_ms;
-    context_.Post([this, batch] { Select(batch); });
+    batch->failure.Update(message.status());
+    if (message.ok()) batch->answer.results[at].letter.record = common::SharedBytes(*std::move(message));
+    EndTimerRead(batch);
   };
-  context_.log->Read(timer.body, timer.body_bytes, add);
+  context_.log->Read(timer.body, timer.body_bytes, fill);
+}
+
+void DeadLetterRetries::EndTimerRead(const Running& batch) {
+  if (--batch->unfinished > 0) return;
+  if (batch->life.is_over()) return batch->Interrupt();
+  batch->failure.ok() ? EndSelection(batch) : batch->End(batch->failure);
+}
+
+void DeadLetterRetries::RecallTimers(const LettersOf& letters, const std::vector<LetterPlace>& places,
+                                     DoneStatus done) {
+  struct Recalls {
+    size_t open;
+    DoneStatus done;
+    absl::Status failure;
+  };
+  const auto all = std::make_shared<Recalls>(Recalls{.open = places.size(), .done = std::move(done), .failure = {}});
+  for (const LetterPlace& place : places) {
+    RecallTimer(letters, place.offset, [all](const absl::Status& recalled) {
+      all->failure.Update(recalled);
+      if (--all->open == 0) std::move(all->done)(all->failure);
+    });
+  }
 }
 
 // One that has become due meanwhile is in a queue now, and is sent a second time from there.

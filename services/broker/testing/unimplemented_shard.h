@@ -68,13 +68,13 @@ class UnimplementedShard : public Shard {
   void RetryDeadLetters(RetryLettersCommand /*command*/, index::Done<RetriedLetters> done) override {
     std::move(done)(Lacks("RetryDeadLetters"));
   }
-  void StoreRetry(std::string /*group*/, std::string /*copy*/, index::DoneStatus done) override {
-    std::move(done)(Lacks("StoreRetry"));
+  void StoreRetries(std::string /*group*/, std::vector<std::string> /*copies*/, index::Done<size_t> done) override {
+    std::move(done)(Lacks("StoreRetries"));
   }
-  void StoreRedrive(std::string /*topic*/, std::string /*copy*/, index::DoneStatus done) override {
-    std::move(done)(Lacks("StoreRedrive"));
+  void StoreRedrives(std::string /*topic*/, std::vector<std::string> /*copies*/, index::Done<size_t> done) override {
+    std::move(done)(Lacks("StoreRedrives"));
   }
-  void MarkRetried(LettersOf /*letters*/, LetterPlace /*place*/, index::DoneStatus done) override {
+  void MarkRetried(LettersOf /*letters*/, std::vector<LetterPlace> /*places*/, index::DoneStatus done) override {
     std::move(done)(Lacks("MarkRetried"));
   }
   void DismissLetters(LettersOf /*letters*/, std::vector<LetterPlace> /*places*/, index::DoneStatus done) override {

@@ -19,6 +19,7 @@
 #include "services/backup/server_notes.h"
 #include "services/backup/source_log.h"
 #include "services/common/base/status.h"
+#include "services/common/system/progress_lines.h"
 #include "services/fulmar/commands/restore_command.h"
 
 namespace fulmar {
@@ -226,10 +227,8 @@ std::string TextOf(const log::CopiedLog& copied) {
 }
 
 std::function<void(int64_t, int64_t)> ProgressOf(const DataPart& part) {
-  return [name = part.name, shown = absl::Now()](int64_t done, int64_t all) mutable {
-    if (absl::Now() < shown + absl::Seconds(2)) return;
-    shown = absl::Now();
-    std::cerr << name << ": " << (done >> 20) << " of " << (all >> 20) << " MiB\n";
+  return [progress = common::ProgressLines(std::string(part.name))](int64_t done, int64_t all) mutable {
+    progress.Count(done >> 20, all >> 20, "MiB");
   };
 }
 

@@ -87,7 +87,7 @@ void TellServerOfBackup(common::Files& files, const std::string& log_dir, absl::
 
 std::string TextOf(absl::Time time);
 std::string TextOf(const log::CopiedLog& copied);
-// Prints a line every two seconds at most.
+// Shows how much of that part is copied, as common::ProgressLines does.
 std::function<void(int64_t done_bytes, int64_t all_bytes)> ProgressOf(const DataPart& part);
 
 }  // namespace fulmar
