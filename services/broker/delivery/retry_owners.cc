@@ -115,10 +115,20 @@ void RetryOwners::OnChanges(const Changes& changes) {
 
 void RetryOwners::FindDelayed() {
   if (std::exchange(follows_timers_, true)) return;
-  Slices::Run(context_, life_.watch(), common::Work::kReports, [this, after = HeldDue()]() mutable {
-    const std::vector<HeldDue> timers = context_.state.held().Read(HeldLine::kTimers, after, kLookUpsPerSlice);
+  Slices::Run(context_, life_.watch(), common::Work::kReports, [this, lane = kSharedLane, after = HeldDue()]() mutable {
+    const HeldMessages& held = context_.state.held();
+    const auto may_have_retries = [this](const auto& one) {
+      const Topic* const topic = context_.state.FindTopic(one.first);
+      return one.first == kSharedLane || (topic != nullptr && topic->definition.name.starts_with(index::kRetryPrefix));
+    };
+    const auto next = std::find_if(held.lanes().lower_bound(lane), held.lanes().end(), may_have_retries);
+    if (next == held.lanes().end()) return true;
+    if (std::exchange(lane, next->first) != next->first) after = {};
+    const std::vector<HeldDue> timers = held.ReadLane(HeldLine::kTimers, lane, after, kLookUpsPerSlice);
     for (const HeldDue due : timers) NoteTimer(after = due);
-    return timers.size() < kLookUpsPerSlice;
+    if (timers.size() == kLookUpsPerSlice) return false;
+    after = {};
+    return std::none_of(held.lanes().upper_bound(lane++), held.lanes().end(), may_have_retries);
   });
 }
 

@@ -24,6 +24,11 @@ void HeldEnds::With(int64_t id, Task task) {
   std::move(task)(Turn(*this, id));
 }
 
+std::optional<HeldEnds::Turn> HeldEnds::TryTake(int64_t id) {
+  if (!busy_.try_emplace(id).second) return std::nullopt;
+  return Turn(*this, id);
+}
+
 void HeldEnds::End(int64_t id) {
   const auto it = busy_.find(id);
   if (it == busy_.end()) return;
@@ -54,38 +59,96 @@ void HeldEnds::Append(Turn turn, log::RecordType type, std::string body, Done do
                        });
 }
 
+Topic* HeldEnds::TopicOf(const HeldState& state) const {
+  Topic* const topic = context_.state.FindStoredTopic(state.topic_id);
+  return topic == nullptr || topic->deleting ? nullptr : topic;
+}
+
 void HeldEnds::Release(Turn turn, const HeldState& state, Done done) {
-  Topic* topic = context_.state.FindStoredTopic(state.topic_id);
-  if (topic == nullptr || topic->deleting) {
+  if (TopicOf(state) == nullptr) {
     Done gone = [done = std::move(done)](const absl::Status& dropped) mutable {
       std::move(done)(dropped.ok() ? errors::TopicNotFound("the topic was deleted") : dropped);
     };
     return Drop(std::move(turn), state, DropReason::kTopicDeleted, std::move(gone));
   }
-  HeldReleased released;
-  released.kind = state.kind;
-  released.topic_id = state.topic_id;
-  released.tag_hash = state.tag_hash;
-  released.message_bytes = state.body_bytes - static_cast<uint32_t>(kHeldHeaderBytes);
-  released.id = turn.id();
+  std::vector<Waiting> one;
+  one.push_back({std::move(turn), state});
+  AppendReleases(std::move(one), std::move(done));
+}
+
+void HeldEnds::ReleaseAll(std::vector<Waiting> messages, Done done) {
+  struct Appends {
+    Done done;
+    size_t open = 1;  // the releases, which come last
+    absl::Status status = {};
+  };
+  const auto appends = std::make_shared<Appends>(std::move(done));
+  const auto end_one = [appends](const absl::Status& status) {
+    appends->status.Update(status);
+    if (--appends->open == 0) std::move(appends->done)(appends->status);
+  };
+  std::vector<Waiting> released;
+  released.reserve(messages.size());
+  for (Waiting& message : messages) {
+    if (TopicOf(message.state) != nullptr) {
+      released.push_back(std::move(message));
+      continue;
+    }
+    ++appends->open;
+    Drop(std::move(message.turn), message.state, DropReason::kTopicDeleted, end_one);
+  }
+  if (released.empty()) return end_one(absl::OkStatus());
+  AppendReleases(std::move(released), end_one);
+}
+
+void HeldEnds::AppendReleases(std::vector<Waiting> messages, Done done) {
+  const uint64_t bytes = messages.size() * kHeldReleasedBytes;
   // Asked first, so that what is refused at once takes no offset.
-  if (absl::Status status = context_.log->CanAppend(64, log::AppendClass::kUser); !status.ok()) return std::move(done)(ClientError(status));
-  const int32_t chosen = context_.state.held().ChoiceOf(turn.id(), state).queue;
-  Queue& queue = *topic->queues[(chosen >= 0 ? static_cast<size_t>(chosen) : topic->next_queue++) % topic->open_queues()];
-  released.queue = queue.id.queue;
-  released.offset = queue.projected++;
+  if (absl::Status status = context_.log->CanAppend(bytes, log::AppendClass::kUser); !status.ok()) return std::move(done)(ClientError(status));
   context_.last_store_ms = std::max(context_.last_store_ms, absl::ToUnixMillis(context_.env.clock.Now()));
-  released.store_time_ms = context_.last_store_ms;
-  context_.log->Append(log::RecordType::kHeldReleased, EncodeHeldReleased(released), log::Durability::kSync, log::AppendClass::kUser,
-                       [&context = context_, turn = std::move(turn), id = queue.id, offset = released.offset, term = context_.term,
-                        done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
-                         if (place.ok()) {
-                           context.trace.Add(TraceKind::kReleased, {id.topic_id, -1}, turn.id(), 0, "", "");
-                           return std::move(done)(absl::OkStatus());
-                         }
-                         if (context.term == term) context.state.TakeBack(id, offset);
-                         std::move(done)(ClientError(place.status()));
-                       });
+  const bool packed = context_.state.format_version() >= kFormatWithSafeDefaults;
+  struct Given {
+    Turn turn;
+    HeldReleased record;
+  };
+  std::vector<Given> given;
+  given.reserve(messages.size());
+  for (auto& [turn, state] : messages) {
+    Topic& topic = *TopicOf(state);
+    const int64_t id = turn.id();
+    const int32_t chosen = context_.state.held().ChoiceOf(id, state).queue;
+    Queue& queue = *topic.queues[(chosen >= 0 ? static_cast<size_t>(chosen) : topic.next_queue++) % topic.open_queues()];
+    given.push_back({std::move(turn),
+                     {.kind = state.kind,
+                      .topic_id = state.topic_id,
+                      .queue = queue.id.queue,
+                      .tag_hash = state.tag_hash,
+                      .message_bytes = state.body_bytes - static_cast<uint32_t>(kHeldHeaderBytes),
+                      .id = id,
+                      .offset = queue.projected++,
+                      .store_time_ms = context_.last_store_ms,
+                      .packed = packed}});
+  }
+  std::string body;
+  const auto size_of = [](size_t) { return kHeldReleasedBytes; };
+  // The elements stay where they are when the callback takes the vector.
+  const auto write = [&body, all = given.data()](size_t i, char* out) {
+    body.clear();
+    AppendHeldReleased(all[i].record, body);
+    std::ranges::copy(body, out);
+  };
+  const log::RecordRun run{.type = log::RecordType::kHeldReleased, .count = given.size(), .body_bytes = bytes, .size_of = size_of, .write = write};
+  context_.log->AppendRun(run, log::Durability::kSync, log::AppendClass::kUser,
+                          [&context = context_, given = std::move(given), term = context_.term,
+                           done = std::move(done)](const absl::StatusOr<log::RecordPlace>& place) mutable {
+                            if (place.ok()) {
+                              Trace::Batch trace(context.trace, TraceKind::kReleased, "", "");
+                              for (const Given& one : given) trace.Add({one.record.topic_id, -1}, one.record.id);
+                            } else if (context.term == term) {
+                              for (const Given& one : given) context.state.TakeBack({one.record.topic_id, one.record.queue}, one.record.offset);
+                            }
+                            std::move(done)(place.ok() ? absl::OkStatus() : ClientError(place.status()));
+                          });
 }
 
 void HeldEnds::Drop(Turn turn, const HeldState& state, DropReason reason, Done done) {

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -43,12 +44,20 @@ class HeldEnds {
   // `task` gets its turn at once, or after those who came before; an error when the shard stops leading first.
   using Task = absl::AnyInvocable<void(absl::StatusOr<Turn>) &&>;
   void With(int64_t id, Task task);
+  // Returns nothing if somebody else has the turn.
+  std::optional<Turn> TryTake(int64_t id);
 
   // What may be done with a waiting message, the state of which was looked at inside the turn. `done` when the record is applied. Errors: the
   // client's own (TooManyRequests, HaNotAvailable, InternalServerError); after HaNotAvailable it may have happened all the same.
   using Done = absl::AnyInvocable<void(absl::Status) &&>;
   // Into the queue that was chosen for it, or the next in turn. Dropped instead when the topic is gone: NotFound.
   void Release(Turn turn, const HeldState& state, Done done);
+  // The same for any number of messages, in their order and in one entry of the log. Those that are dropped are no error.
+  struct Waiting {
+    Turn turn;
+    HeldState state;
+  };
+  void ReleaseAll(std::vector<Waiting> messages, Done done);
   void Drop(Turn turn, const HeldState& state, DropReason reason, Done done);
   void Update(Turn turn, const HeldUpdated& updated, Done done);
   // A copy of the body at the head of the log, for retention. Also for a released message.
@@ -59,6 +68,10 @@ class HeldEnds {
 
  private:
   void End(int64_t id);
+  // Returns null if the topic is gone, or about to go.
+  Topic* TopicOf(const HeldState& state) const;
+  // Appends the records of messages whose topics are there.
+  void AppendReleases(std::vector<Waiting> messages, Done done);
   void Append(Turn turn, log::RecordType type, std::string body, Done done);
 
   ShardContext& context_;

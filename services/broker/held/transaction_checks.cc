@@ -32,7 +32,8 @@ TransactionChecks::TransactionChecks(ShardContext& context, HeldEnds& ends, Prod
       ends_(ends),
       producers_(producers),
       ask_(ask),
-      line_(context, HeldLine::kHalves, kMaxUnderWay, [this](HeldDue due, HeldTimers::Fired done) { Fire(due, std::move(done)); }) {}
+      line_(context, ends, HeldLine::kHalves, {.at_once = 1, .under_way = kMaxUnderWay},
+            [this](std::vector<HeldTimers::Due> due, HeldTimers::Fired done) { Fire(std::move(due.front()), std::move(done)); }) {}
 
 void TransactionChecks::Start() { line_.Start(); }
 
@@ -43,7 +44,7 @@ void TransactionChecks::Look() {
   const auto came = [this](const auto& topic) { return SomebodyCame(topic.first.first, topic.first.second, topic.second); };
   if (!long_ago && std::none_of(passed_over_.begin(), passed_over_.end(), came)) return;
   passed_over_.clear();
-  line_.Again();
+  line_.Start();
 }
 
 bool TransactionChecks::SomebodyCame(uint32_t topic_id, const Circle& circle, const PassedOver& passed) {
@@ -59,13 +60,11 @@ bool TransactionChecks::Waits(HeldDue due) const {
   return state && state->stage == HeldStage::kWaiting && !state->parked && state->due_ms == due.due_ms;
 }
 
-void TransactionChecks::Fire(HeldDue due, HeldTimers::Fired done) {
-  ends_.With(due.id, life_.Bind([this, due, done = std::move(done)](absl::StatusOr<HeldEnds::Turn> turn) mutable {
-    if (!turn.ok()) return std::move(done)(false);
-    // One that is being asked about for its earlier time (an operator resumed it meanwhile) is handed in again by Finish().
-    if (!Waits(due) || questions_.contains(due.id)) return std::move(done)(true);
-    FireIn(*std::move(turn), due, std::move(done));
-  }));
+void TransactionChecks::Fire(HeldTimers::Due message, HeldTimers::Fired done) {
+  const HeldDue due{message.due_ms, message.turn.id()};
+  // One that is being asked about for its earlier time (an operator resumed it meanwhile) is handed in again by Finish().
+  if (!Waits(due) || questions_.contains(due.id)) return std::move(done)(true);
+  FireIn(std::move(message.turn), due, std::move(done));
 }
 
 void TransactionChecks::FireIn(HeldEnds::Turn turn, HeldDue due, HeldTimers::Fired done) {

@@ -49,7 +49,7 @@ class TransactionChecks {
   // Each second or so: producers may have come to topics that had none.
   void Look();
 
-  static constexpr int64_t kMaxUnderWay = 32;  // questions, each with a body of up to 4 MiB
+  static constexpr size_t kMaxUnderWay = 32;  // questions, each with a body of up to 4 MiB
   static constexpr int kMaxTries = 4;   // clients of one check that do not take the question
   static constexpr int kMaxOthers = 8;  // clients of one check that take it in place of the sender; 15 checks reach all that are known of a topic
   static constexpr size_t kMaxSenders = 1000;    // of a topic without a producer that are waited for
@@ -67,7 +67,7 @@ class TransactionChecks {
     uint64_t step = 0;  // of last_step_: answers to an earlier one are late
     common::Executor::TimerId timer = 0;
   };
-  void Fire(HeldDue due, HeldTimers::Fired done);
+  void Fire(HeldTimers::Due message, HeldTimers::Fired done);
   void FireIn(HeldEnds::Turn turn, HeldDue due, HeldTimers::Fired done);
   // Those who may be asked about a message.
   struct Circle {

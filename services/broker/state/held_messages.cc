@@ -1,9 +1,12 @@
 #include "services/broker/state/held_messages.h"
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <string_view>
 
+#include "absl/functional/function_ref.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/state/slice_bounds.h"
 #include "services/common/base/status.h"
@@ -17,9 +20,13 @@ using index::ByteReader;
 using index::ByteWriter;
 
 constexpr std::string_view kCountsKey = "wn";
-constexpr size_t kDueKeyBytes = 2 + 8 + 8;
+constexpr size_t kDueBytes = 8 + 8;
+constexpr HeldDue kEndOfLine{INT64_MAX, INT64_MAX};
 constexpr size_t kPositionKeyBytes = 2 + 8;
 constexpr size_t kLongestStateBytes = 51;
+constexpr uint8_t kParkedState = 1, kByTopicState = 2;
+// So many ends share a row at most, because retention forgets them in one slice.
+constexpr size_t kMostEndsOfRow = kLookUpsPerSlice;
 
 std::string Key(char table, int64_t number) {
   std::string key = {'w', table};
@@ -30,10 +37,47 @@ std::string StateKey(int64_t id) { return Key('i', id); }
 std::string BodyKey(LogPosition position) { return Key('b', position.value); }
 std::string EndKey(LogPosition position) { return Key('d', position.value); }
 
-std::string DueKey(HeldLine line, HeldDue due) {
-  std::string key = Key(static_cast<char>(line), due.due_ms);
+std::string CountsKey(uint32_t lane) {
+  std::string key(kCountsKey);
+  if (lane != kSharedLane) index::AppendBigEndian32(key, lane);
+  return key;
+}
+
+std::string DueKey(HeldLine line, uint32_t lane, HeldDue due) {
+  std::string key;
+  key.reserve(2 + sizeof lane + kDueBytes + 1);
+  key += 'w';
+  key += lane == kSharedLane ? static_cast<char>(line) : absl::ascii_toupper(static_cast<unsigned char>(line));
+  if (lane != kSharedLane) index::AppendBigEndian32(key, lane);
+  index::AppendBigEndian64(key, static_cast<uint64_t>(due.due_ms));
   index::AppendBigEndian64(key, static_cast<uint64_t>(due.id));
   return key;
+}
+
+struct WantedRow {
+  int64_t number = 0;  // in its key
+  int64_t id = 0;      // of its message
+};
+
+// Visits the rows of a table whose numbers lie within `near` of another wanted one. The next row of a scan costs a twentieth of a look-up, but
+// the scan also passes the deleted rows on its way, so it is no use for rows that are far apart.
+absl::Status VisitNeighbouringRows(const index::KvStore& kv, char table, std::vector<WantedRow> wanted, int64_t near,
+                                   absl::FunctionRef<void(int64_t id, std::string_view value)> visit) {
+  constexpr size_t kFewestRows = 4;  // to open a scan costs as much as a few look-ups
+  constexpr int kStepsOfSeek = 8;
+  if (wanted.size() < kFewestRows) return absl::OkStatus();
+  std::ranges::sort(wanted, {}, &WantedRow::number);
+  const auto follows = [&](size_t i) { return i > 0 && i < wanted.size() && wanted[i].number - wanted[i - 1].number <= near; };
+  std::unique_ptr<index::KvStore::Iterator> row;
+  for (size_t i = 0; i < wanted.size(); ++i) {
+    if (!follows(i) && !follows(i + 1)) continue;
+    const std::string key = Key(table, wanted[i].number);
+    if (row == nullptr) row = kv.Scan(key, Key(table, wanted.back().number + 1));
+    for (int steps = follows(i) ? kStepsOfSeek : 0; row->Valid() && row->key() < key; --steps) steps > 0 ? row->Next() : row->Seek(key);
+    if (!row->Valid()) break;
+    if (row->key() == key) visit(wanted[i].id, row->value());
+  }
+  return row == nullptr ? absl::OkStatus() : row->status();
 }
 
 std::string EncodeId(int64_t id) {
@@ -69,7 +113,8 @@ std::string EncodeState(const HeldState& state) {
   ByteWriter writer(bytes);
   writer.U8(static_cast<uint8_t>(state.stage));
   writer.U8(static_cast<uint8_t>(state.kind));
-  writer.U8(state.stage == HeldStage::kDropped ? static_cast<uint8_t>(state.reason) : state.parked ? 1 : 0);
+  writer.U8(state.stage == HeldStage::kDropped ? static_cast<uint8_t>(state.reason)
+                                               : (state.parked ? kParkedState : 0) | (state.by_topic ? kByTopicState : 0));
   writer.U32(state.topic_id);
   switch (state.stage) {
     case HeldStage::kWaiting:
@@ -100,7 +145,8 @@ absl::StatusOr<HeldState> DecodeState(std::string_view bytes) {
   state.topic_id = reader.U32();
   switch (state.stage) {
     case HeldStage::kWaiting:
-      state.parked = detail != 0;
+      state.parked = (detail & kParkedState) != 0;
+      state.by_topic = (detail & kByTopicState) != 0;
       state.checks = reader.U32();
       state.due_ms = reader.I64();
       state.body.value = reader.I64();
@@ -138,41 +184,93 @@ absl::Status HeldMessages::Load() {
   timers_of_.clear();
   ends_from_ = {};
   bodies_from_.reset();
-  counts_changed_ = false;
-  const std::optional<std::string> bytes = kv_.Get(kCountsKey);
-  if (!bytes) return absl::OkStatus();
-  ByteReader reader(*bytes);
-  counts_.timers = reader.I64();
-  counts_.halves = reader.I64();
-  counts_.bytes = reader.I64();
-  if (!reader.rest().empty()) counts_.parked = reader.I64();
-  return reader.Finish("counts of held messages");
+  changed_lanes_.clear();
+  releases_.clear();
+  FULMAR_ASSIGN_OR_RETURN(lanes_, ReadLanes());
+  for (const auto& [lane, counts] : lanes_) {
+    for (const auto count : {&HeldCounts::timers, &HeldCounts::halves, &HeldCounts::parked, &HeldCounts::bytes}) counts_.*count += counts.*count;
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<HeldMessages::Lanes> HeldMessages::ReadLanes() const {
+  Lanes lanes;
+  const auto it = kv_.Scan(kCountsKey, "wo");
+  for (; it->Valid(); it->Next()) {
+    const std::string_view lane = it->key().substr(kCountsKey.size());
+    HeldCounts& counts = lanes[lane.size() == sizeof(uint32_t) ? index::ReadBigEndian32(lane) : kSharedLane];
+    ByteReader reader(it->value());
+    counts.timers = reader.I64();
+    counts.halves = reader.I64();
+    counts.bytes = reader.I64();
+    if (!reader.rest().empty()) counts.parked = reader.I64();
+    FULMAR_RETURN_IF_ERROR(reader.Finish("counts of held messages"));
+  }
+  FULMAR_RETURN_IF_ERROR(it->status());
+  return lanes;
 }
 
 void HeldMessages::Finish(index::KvBatch& batch) {
-  if (!counts_changed_) return;
-  counts_changed_ = false;
-  // No row when nothing waits, as in an index that never saw one.
-  if (counts_ == HeldCounts()) return batch.Delete(kCountsKey);
-  std::string bytes;
-  ByteWriter writer(bytes);
-  writer.I64(counts_.timers);
-  writer.I64(counts_.halves);
-  writer.I64(counts_.bytes);
-  if (counts_.parked != 0) writer.I64(counts_.parked);
-  batch.Put(kCountsKey, bytes);
+  if (!releases_.empty()) FinishReleases(batch);
+  if (changed_lanes_.empty()) return;
+  for (const uint32_t lane : changed_lanes_) {
+    const HeldCounts counts = CountsOf(lane);
+    if (counts == HeldCounts()) {  // No row when nothing waits, as in an index that never saw one.
+      lanes_.erase(lane);
+      batch.Delete(CountsKey(lane));
+      continue;
+    }
+    std::string bytes;
+    ByteWriter writer(bytes);
+    writer.I64(counts.timers);
+    writer.I64(counts.halves);
+    writer.I64(counts.bytes);
+    if (counts.parked != 0) writer.I64(counts.parked);
+    batch.Put(CountsKey(lane), bytes);
+  }
+  changed_lanes_.clear();
+}
+
+std::optional<HeldState> HeldMessages::StateInRow(int64_t id, std::string_view row) const {
+  absl::StatusOr<HeldState> state = DecodeState(row);
+  if (state.ok()) return *state;
+  damage_.Update(Annotate(state.status(), absl::StrCat("held message ", id)));
+  return std::nullopt;
+}
+
+std::optional<HeldState> HeldMessages::Peek(int64_t id) const {
+  if (const Recent* const recent = recent_.Find(id); recent != nullptr) return recent->state;
+  const std::optional<std::string> row = kv_.Get(StateKey(id));
+  return row ? StateInRow(id, *row) : std::nullopt;
 }
 
 std::optional<HeldState> HeldMessages::Find(int64_t id) const {
   if (const Recent* const recent = recent_.Find(id); recent != nullptr) return recent->state;
-  const std::optional<std::string> bytes = kv_.Get(StateKey(id));
-  if (!bytes) return std::nullopt;
-  absl::StatusOr<HeldState> state = DecodeState(*bytes);
-  if (!state.ok()) {
-    damage_.Update(Annotate(state.status(), absl::StrCat("held message ", id)));
-    return std::nullopt;
+  const std::optional<HeldState> state = Peek(id);
+  if (state) recent_.Put(id, {*state, std::nullopt});
+  return state;
+}
+
+void HeldMessages::Prefetch(std::span<const int64_t> ids) const {
+  constexpr int64_t kNearIds = 16 << 20;  // 16 ms between the sends (IdOfHeld)
+  std::vector<WantedRow> wanted;
+  for (const int64_t id : ids) {
+    if (recent_.Find(id) == nullptr) wanted.push_back({id, id});
   }
-  return *state;
+  damage_.Update(VisitNeighbouringRows(kv_, 'i', std::move(wanted), kNearIds, [this](int64_t id, std::string_view row) {
+    if (const std::optional<HeldState> state = StateInRow(id, row)) recent_.Put(id, {*state, std::nullopt});
+  }));
+}
+
+void HeldMessages::PrefetchWithChoices(std::span<const int64_t> ids) const {
+  Prefetch(ids);
+  std::vector<WantedRow> wanted;
+  for (const int64_t id : ids) {
+    const Recent* const recent = recent_.Find(id);
+    if (recent != nullptr && !recent->choice && recent->state.stage == HeldStage::kWaiting) wanted.push_back({recent->state.body.value, id});
+  }
+  damage_.Update(VisitNeighbouringRows(kv_, 'b', std::move(wanted), kLogBytesPerSlice,
+                                       [this](int64_t id, std::string_view row) { recent_.Find(id)->choice = ChoiceInBodyRow(row); }));
 }
 
 HeldChoice HeldMessages::ChoiceOf(int64_t id, const HeldState& waiting) const {
@@ -196,43 +294,41 @@ void HeldMessages::Erase(int64_t id, index::KvBatch& batch) {
 }
 
 void HeldMessages::List(int64_t id, const HeldState& state, index::KvBatch& batch) {
-  batch.Put(DueKey(LineOf(state), {state.due_ms, id}), "");
+  batch.Put(DueKey(LineOf(state), state.lane(), {state.due_ms, id}), "");
   Count(id, state, +1);
 }
 
 void HeldMessages::Unlist(int64_t id, const HeldState& state, index::KvBatch& batch) {
-  batch.Delete(DueKey(LineOf(state), {state.due_ms, id}));
+  batch.Delete(DueKey(LineOf(state), state.lane(), {state.due_ms, id}));
   Count(id, state, -1);
 }
 
 bool HeldMessages::CountMoreTimers(size_t max) const {
-  constexpr HeldDue kAll{INT64_MAX, INT64_MAX};
-  if (counted_to_ == kAll) return true;
-  const std::vector<HeldDue> more = Read(HeldLine::kTimers, counted_to_, max);
+  if (CountsOf(kSharedLane).timers == 0) counted_to_ = kEndOfLine;
+  if (counted_to_ == kEndOfLine) return true;
+  const std::vector<HeldDue> more = ReadLane(HeldLine::kTimers, kSharedLane, counted_to_, max);
   for (const HeldDue& due : more) {
-    if (const std::optional<HeldState> state = Find(due.id)) ++timers_of_[state->topic_id];
+    if (const std::optional<HeldState> state = Peek(due.id)) ++timers_of_[state->topic_id];
   }
-  counted_to_ = more.size() < max ? kAll : more.back();
-  return counted_to_ == kAll;
+  counted_to_ = more.size() < max ? kEndOfLine : more.back();
+  return counted_to_ == kEndOfLine;
 }
 
 void HeldMessages::Count(int64_t id, const HeldState& state, int64_t change) {
-  const bool is_counted = state.kind == HeldKind::kTimed && HeldDue{state.due_ms, id} <= counted_to_;
+  const bool is_counted = !state.by_topic && state.kind == HeldKind::kTimed && HeldDue{state.due_ms, id} <= counted_to_;
   if (is_counted && (timers_of_[state.topic_id] += change) == 0) timers_of_.erase(state.topic_id);
-  switch (LineOf(state)) {
-    case HeldLine::kTimers: counts_.timers += change; break;
-    case HeldLine::kHalves: counts_.halves += change; break;
-    case HeldLine::kParked: counts_.parked += change; break;
+  for (HeldCounts* const counts : {&counts_, &lanes_[state.lane()]}) {
+    counts->Of(LineOf(state)) += change;
+    counts->bytes += change * state.body_bytes;
   }
-  counts_.bytes += change * state.body_bytes;
-  counts_changed_ = true;
+  changed_lanes_.insert(state.lane());
 }
 
 void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const HeldMessageRecord& record, const MessageView& message,
                                 index::KvBatch& batch) {
   const int64_t id = IdOfHeld(record, position);
   std::optional<HeldState> known;
-  if (record.id != 0) known = Find(id);
+  if (record.id != 0) known = Peek(id);
   if (record.released) {
     // The record that released it is gone already, or will be before this copy: nobody can ask for the body any more.
     if (!known || known->stage != HeldStage::kReleased) return;
@@ -250,6 +346,7 @@ void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const
   HeldState state;
   state.kind = record.kind;
   state.parked = record.parked;
+  state.by_topic = record.by_topic;
   state.checks = record.checks;
   state.due_ms = record.due_ms;
   state.body = position;
@@ -264,25 +361,42 @@ void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const
   Put(id, state, batch, ChoiceInBodyRow(body_row));
 }
 
-void HeldMessages::ApplyReleased(LogPosition position, const HeldReleased& released, index::KvBatch& batch) {
-  std::optional<HeldState> known = Find(released.id);
-  if (known && known->stage != HeldStage::kWaiting) return Disprove(released.id, "released");
-  HeldState state;
-  state.stage = HeldStage::kReleased;
-  state.kind = released.kind;
-  state.topic_id = released.topic_id;
-  state.end = position;
-  if (known) {  // else its body comes later, carried forward
-    Unlist(released.id, *known, batch);
-    state.body = known->body;
-    state.body_bytes = known->body_bytes;
+void HeldMessages::FinishReleases(index::KvBatch& batch) {
+  std::vector<int64_t> ids;
+  ids.reserve(releases_.size());
+  for (const auto& [position, released] : releases_) ids.push_back(released.id);
+  Prefetch(ids);
+  // Retention removes whole entries of the log, so the ends of one entry may share the row of the last of them.
+  std::string ends;
+  for (size_t i = 0; i < releases_.size(); ++i) {
+    const auto& [position, released] = releases_[i];
+    const std::optional<HeldState> known = Peek(released.id);
+    if (known && known->stage != HeldStage::kWaiting) {
+      Disprove(released.id, "released");
+      break;
+    }
+    HeldState state;
+    state.stage = HeldStage::kReleased;
+    state.kind = released.kind;
+    state.topic_id = released.topic_id;
+    state.end = position;
+    if (known) {  // else its body comes later, carried forward
+      Unlist(released.id, *known, batch);
+      state.body = known->body;
+      state.body_bytes = known->body_bytes;
+    }
+    Put(released.id, state, batch);
+    ByteWriter(ends).I64(released.id);
+    const bool goes_on = released.packed && i + 1 < releases_.size() && ends.size() < kMostEndsOfRow * sizeof released.id;
+    if (goes_on) continue;
+    batch.Put(EndKey(position), ends);
+    ends.clear();
   }
-  batch.Put(EndKey(position), EncodeId(released.id));
-  Put(released.id, state, batch);
+  releases_.clear();
 }
 
 void HeldMessages::ApplyDropped(LogPosition position, const HeldDropped& dropped, index::KvBatch& batch) {
-  const std::optional<HeldState> known = Find(dropped.id);
+  const std::optional<HeldState> known = Peek(dropped.id);
   if (known && known->stage != HeldStage::kWaiting) return Disprove(dropped.id, "dropped");
   if (known) {
     Unlist(dropped.id, *known, batch);
@@ -299,7 +413,7 @@ void HeldMessages::ApplyDropped(LogPosition position, const HeldDropped& dropped
 }
 
 void HeldMessages::ApplyUpdated(const HeldUpdated& updated, index::KvBatch& batch) {
-  std::optional<HeldState> known = Find(updated.id);
+  std::optional<HeldState> known = Peek(updated.id);
   if (!known) return;  // in a rebuild: its body is carried forward behind this, and says the same
   if (known->stage != HeldStage::kWaiting) return Disprove(updated.id, "checked");
   Unlist(updated.id, *known, batch);
@@ -312,7 +426,7 @@ void HeldMessages::ApplyUpdated(const HeldUpdated& updated, index::KvBatch& batc
 
 bool HeldMessages::Trim(LogPosition begin, size_t max, index::KvBatch& batch) {
   const size_t ends = TrimEnds(begin, max, batch);
-  if (ends == max) return false;
+  if (ends >= max) return false;
   TrimBodies(begin, max - ends, batch);
   Finish(batch);
   return *bodies_from_ >= begin;
@@ -322,11 +436,16 @@ size_t HeldMessages::TrimEnds(LogPosition begin, size_t max, index::KvBatch& bat
   if (ends_from_ >= begin) return 0;
   size_t ends = 0;
   const auto it = kv_.Scan(EndKey(ends_from_), EndKey(begin));
-  for (; ends < max && it->Valid(); it->Next(), ++ends) {
-    const int64_t id = DecodeId(it->value());
-    // TrimBodies() deletes the rows below `begin`.
-    if (const std::optional<HeldState> state = Find(id); state && state->body >= begin) batch.Delete(BodyKey(state->body));
-    Erase(id, batch);
+  for (; ends < max && it->Valid(); it->Next()) {
+    std::vector<int64_t> ids;
+    for (ByteReader reader(it->value()); reader.rest().size() >= sizeof(int64_t);) ids.push_back(reader.I64());
+    Prefetch(ids);
+    for (const int64_t id : ids) {
+      // TrimBodies() deletes the rows below `begin`.
+      if (const std::optional<HeldState> state = Peek(id); state && state->body >= begin) batch.Delete(BodyKey(state->body));
+      Erase(id, batch);
+    }
+    ends += ids.size();
     batch.Delete(it->key());
     if (it->key().size() == kPositionKeyBytes) ends_from_ = {static_cast<int64_t>(index::ReadBigEndian64(it->key().substr(2))) + 1};
   }
@@ -342,7 +461,7 @@ void HeldMessages::TrimBodies(LogPosition begin, size_t max, index::KvBatch& bat
     bodies_from_ = first.empty() ? begin : first.front().position;
   }
   for (const auto& [position, id] : NextBodies(*bodies_from_, begin, max)) {
-    std::optional<HeldState> state = Find(id);
+    std::optional<HeldState> state = Peek(id);
     batch.Delete(BodyKey(position));
     if (!state || (state->stage != HeldStage::kWaiting && state->end < begin)) continue;
     if (state->stage == HeldStage::kWaiting) {
@@ -357,16 +476,36 @@ void HeldMessages::TrimBodies(LogPosition begin, size_t max, index::KvBatch& bat
   }
 }
 
-std::vector<HeldDue> HeldMessages::Read(HeldLine line, HeldDue after, size_t max) const {
-  std::vector<HeldDue> due;
-  const std::string end = {'w', static_cast<char>(static_cast<char>(line) + 1)};
-  const auto it = kv_.Scan(DueKey(line, {after.due_ms, after.id + 1}), end);
-  for (; due.size() < max && it->Valid(); it->Next()) {
-    const std::string_view key = it->key();
-    if (key.size() != kDueKeyBytes) continue;
-    due.push_back({static_cast<int64_t>(index::ReadBigEndian64(key.substr(2))), static_cast<int64_t>(index::ReadBigEndian64(key.substr(10)))});
+void HeldMessages::ScanLane(HeldLine line, uint32_t lane, HeldDue after, HeldDue last, size_t max, std::vector<HeldDue>& due) const {
+  const std::string from = DueKey(line, lane, after);
+  const auto it = kv_.Scan(from + '\0', DueKey(line, lane, last) + '\0');
+  for (; max > 0 && it->Valid(); it->Next()) {
+    if (it->key().size() != from.size()) continue;
+    const std::string_view key = it->key().substr(from.size() - kDueBytes);
+    due.push_back({static_cast<int64_t>(index::ReadBigEndian64(key)), static_cast<int64_t>(index::ReadBigEndian64(key.substr(8)))});
+    if (--max == 0) break;  // Many deleted rows may follow.
   }
   damage_.Update(it->status());
+}
+
+std::vector<HeldDue> HeldMessages::ReadLane(HeldLine line, uint32_t lane, HeldDue after, size_t max) const {
+  std::vector<HeldDue> due;
+  ScanLane(line, lane, after, kEndOfLine, max, due);
+  return due;
+}
+
+std::vector<HeldDue> HeldMessages::Read(HeldLine line, HeldDue after, size_t max, uint32_t topic_id) const {
+  const absl::StatusOr<Lanes> lanes = ReadLanes();
+  damage_.Update(lanes.status());
+  std::vector<HeldDue> due;
+  if (!lanes.ok() || max == 0) return due;
+  for (const auto& [lane, counts] : *lanes) {
+    if (counts.Of(line) == 0 || (topic_id != 0 && lane != topic_id && lane != kSharedLane)) continue;
+    const auto before = std::ssize(due);
+    ScanLane(line, lane, after, due.size() == max ? due.back() : kEndOfLine, max, due);
+    std::ranges::inplace_merge(due, due.begin() + before);
+    due.resize(std::min(due.size(), max));
+  }
   return due;
 }
 

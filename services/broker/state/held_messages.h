@@ -4,11 +4,15 @@
 #include <compare>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "services/broker/state/held_records.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/recent_held.h"
@@ -26,10 +30,15 @@ namespace fulmar::broker {
 // when it was released, from its body: so an index that is built from the segments that remain says the same.
 enum class HeldStage : uint8_t { kWaiting = 1, kReleased = 2, kDropped = 3 };
 
+// Each line (HeldLine) has a *lane* for each topic, which is named by the topic's id. So the next message of one topic is found at once, however
+// many others wait. Messages that were sent before format version 5 are in the shared lane, whatever their topic.
+inline constexpr uint32_t kSharedLane = 0;
+
 struct HeldState {
   HeldStage stage = HeldStage::kWaiting;
   HeldKind kind = HeldKind::kTimed;
   bool parked = false;
+  bool by_topic = false;    // while it waits: HeldMessageRecord::by_topic
   uint32_t checks = 0;
   int64_t due_ms = 0;
   LogPosition body;         // of the newest copy; 0: gone
@@ -40,6 +49,7 @@ struct HeldState {
   uint64_t user = 0;        // MessageView::sending_user of a half message that waits
   LogPosition end;          // the record that ended it
   DropReason reason = DropReason::kRecalled;  // of a dropped one
+  uint32_t lane() const { return by_topic ? topic_id : kSharedLane; }
   friend bool operator==(const HeldState&, const HeldState&) = default;
 };
 
@@ -56,6 +66,7 @@ enum class HeldLine : char { kTimers = 't', kHalves = 'h', kParked = 'p' };
 struct HeldCounts {
   int64_t timers = 0, halves = 0, parked = 0;  // waiting; of the half messages each is in one of the last two
   int64_t bytes = 0;                           // of the bodies of all
+  auto& Of(this auto& self, HeldLine line) { return line == HeldLine::kTimers ? self.timers : line == HeldLine::kHalves ? self.halves : self.parked; }
   friend bool operator==(const HeldCounts&, const HeldCounts&) = default;
 };
 
@@ -67,10 +78,10 @@ class HeldMessages {
   explicit HeldMessages(index::KvStore& kv) : kv_(kv) {}
   absl::Status Load();
 
-  // Each fills the batch that applies the record at `position`; Finish() closes the batch.
-  // The state before is the answer of the first: what was carried forward is not new.
+  // Each fills the batch that applies the record at `position`; Finish() closes the batch, and may find damage().
+  // Releases take effect only there, so that they share their look-ups and rows.
   void ApplyMessage(LogPosition position, uint32_t body_bytes, const HeldMessageRecord& record, const MessageView& message, index::KvBatch& batch);
-  void ApplyReleased(LogPosition position, const HeldReleased& released, index::KvBatch& batch);
+  void ApplyReleased(LogPosition position, const HeldReleased& released) { releases_.emplace_back(position, released); }
   void ApplyDropped(LogPosition position, const HeldDropped& dropped, index::KvBatch& batch);
   void ApplyUpdated(const HeldUpdated& updated, index::KvBatch& batch);
   void Finish(index::KvBatch& batch);
@@ -80,8 +91,14 @@ class HeldMessages {
 
   std::optional<HeldState> Find(int64_t id) const;
   HeldChoice ChoiceOf(int64_t id, const HeldState& waiting) const;
-  // At most `max` of a line behind `after`, in order.
-  std::vector<HeldDue> Read(HeldLine line, HeldDue after, size_t max) const;
+  // Makes Find() cheap for those of these messages that were sent close together, by reading their rows in one pass.
+  void Prefetch(std::span<const int64_t> ids) const;
+  // The same, also for ChoiceOf().
+  void PrefetchWithChoices(std::span<const int64_t> ids) const;
+  // Returns at most `max` of a lane after `after`, in order. These two need no Load().
+  std::vector<HeldDue> ReadLane(HeldLine line, uint32_t lane, HeldDue after, size_t max) const;
+  // The same for all lanes together, at the cost of a seek for each. With `topic_id`, only for that topic's and the shared lane.
+  std::vector<HeldDue> Read(HeldLine line, HeldDue after, size_t max, uint32_t topic_id = 0) const;
   // Ids of at most `max` messages whose bodies lie in [from, to), with the place of the body, in the order of the log.
   struct BodyAt {
     LogPosition position;
@@ -91,17 +108,28 @@ class HeldMessages {
   // The same for one slice (slice_bounds.h), which may find none. Moves `from` past what it has covered.
   std::vector<BodyAt> NextBodies(LogPosition& from, LogPosition to, size_t max) const;
   const HeldCounts& counts() const { return counts_; }
-  // The index does not say how many timers each topic has. They are counted when somebody wants to know, `max` in one call, and kept up to date
-  // from then on. True: all are counted.
+  // Of the lanes in which something waits.
+  using Lanes = absl::btree_map<uint32_t, HeldCounts>;
+  const Lanes& lanes() const { return lanes_; }
+  HeldCounts CountsOf(uint32_t lane) const { return lanes_.contains(lane) ? lanes_.at(lane) : HeldCounts(); }
+  // The index does not say how many timers of the shared lane each topic has. They are counted when somebody wants to know, `max` in one call, and
+  // kept up to date from then on. True: all are counted.
   bool CountMoreTimers(size_t max) const;
   bool counts_timers() const { return counted_to_ != HeldDue(); }
-  int64_t TimersOf(uint32_t topic_id) const { return timers_of_.contains(topic_id) ? timers_of_.at(topic_id) : 0; }
+  int64_t TimersOf(uint32_t topic_id) const { return CountsOf(topic_id).timers + (timers_of_.contains(topic_id) ? timers_of_.at(topic_id) : 0); }
   // Not OK: the index says what cannot be, and an answer since may have been too short. The owner applies and removes nothing any more.
   const absl::Status& damage() const { return damage_; }
 
   static HeldLine LineOf(const HeldState& state);
 
  private:
+  // Find() without keeping the answer, for those who fill a batch: the store still has the rows that the batch deletes.
+  std::optional<HeldState> Peek(int64_t id) const;
+  std::optional<HeldState> StateInRow(int64_t id, std::string_view row) const;
+  absl::StatusOr<Lanes> ReadLanes() const;
+  // Adds at most `max` of a lane to `due`, from after `after` up to `last`.
+  void ScanLane(HeldLine line, uint32_t lane, HeldDue after, HeldDue last, size_t max, std::vector<HeldDue>& due) const;
+  void FinishReleases(index::KvBatch& batch);
   void Disprove(int64_t id, std::string_view how);
   void Put(int64_t id, const HeldState& state, index::KvBatch& batch, std::optional<HeldChoice> choice = std::nullopt);
   void Erase(int64_t id, index::KvBatch& batch);
@@ -118,14 +146,17 @@ class HeldMessages {
     HeldState state;
     std::optional<HeldChoice> choice;
   };
-  RecentHeld<Recent> recent_;  // only Put() and Erase() change it
-  HeldCounts counts_;
-  bool counts_changed_ = false;
+  mutable RecentHeld<Recent> recent_;
+  HeldCounts counts_;  // of all lanes
+  Lanes lanes_;
+  // Of the batch that is being filled:
+  absl::btree_set<uint32_t> changed_lanes_;
+  std::vector<std::pair<LogPosition, HeldReleased>> releases_;
   // Trim() has deleted all rows below these, and does not step over them again.
   LogPosition ends_from_;
   std::optional<LogPosition> bodies_from_;  // unknown until the first Trim()
   mutable HeldDue counted_to_;
-  mutable absl::btree_map<uint32_t, int64_t> timers_of_;  // by topic, up to `counted_to_`
+  mutable absl::btree_map<uint32_t, int64_t> timers_of_;  // by topic, in the shared lane up to `counted_to_`
   mutable absl::Status damage_;
 };
 

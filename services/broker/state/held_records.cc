@@ -11,12 +11,12 @@ namespace {
 using index::ByteReader;
 using index::ByteWriter;
 
-constexpr uint8_t kHeldVersion = 1;
-constexpr uint8_t kReleasedFlag = 1, kParkedFlag = 2, kDatedFlag = 4;
+constexpr uint8_t kHeldVersion = 1, kPackedReleaseVersion = 2;
+constexpr uint8_t kReleasedFlag = 1, kParkedFlag = 2, kDatedFlag = 4, kByTopicFlag = 8;
 
-absl::StatusOr<ByteReader> Begin(std::string_view body, std::string_view what) {
+absl::StatusOr<ByteReader> Begin(std::string_view body, std::string_view what, uint8_t version = kHeldVersion) {
   ByteReader reader(body);
-  if (reader.U8() != kHeldVersion) return absl::DataLossError(absl::StrCat(what, " record: ", body.empty() ? "empty" : "unknown version"));
+  if (reader.U8() != version) return absl::DataLossError(absl::StrCat(what, " record: ", body.empty() ? "empty" : "unknown version"));
   return reader;
 }
 
@@ -41,7 +41,8 @@ std::string EncodeHeldMessage(const HeldMessageRecord& record) {
   ByteWriter writer(body);
   writer.U8(kHeldVersion);
   writer.U8(static_cast<uint8_t>(record.kind));
-  writer.U8(static_cast<uint8_t>((record.released ? kReleasedFlag : 0) | (record.parked ? kParkedFlag : 0) | (record.dated ? kDatedFlag : 0)));
+  writer.U8(static_cast<uint8_t>((record.released ? kReleasedFlag : 0) | (record.parked ? kParkedFlag : 0) | (record.dated ? kDatedFlag : 0) |
+                                 (record.by_topic ? kByTopicFlag : 0)));
   writer.U8(0);
   writer.U32(record.checks);
   writer.I64(record.id);
@@ -55,10 +56,11 @@ absl::StatusOr<HeldMessageRecord> DecodeHeldMessage(std::string_view body) {
   HeldMessageRecord record;
   record.kind = ReadKind(reader);
   const uint8_t flags = reader.U8();
-  if ((flags & ~(kReleasedFlag | kParkedFlag | kDatedFlag)) != 0 || reader.U8() != 0) reader.Fail();
+  if ((flags & ~(kReleasedFlag | kParkedFlag | kDatedFlag | kByTopicFlag)) != 0 || reader.U8() != 0) reader.Fail();
   record.released = (flags & kReleasedFlag) != 0;
   record.parked = (flags & kParkedFlag) != 0;
   record.dated = (flags & kDatedFlag) != 0;
+  record.by_topic = (flags & kByTopicFlag) != 0;
   record.checks = reader.U32();
   record.id = reader.I64();
   record.due_ms = reader.I64();
@@ -76,8 +78,13 @@ int64_t IdOfHeld(const HeldMessageRecord& record, LogPosition position) {
 
 std::string EncodeHeldReleased(const HeldReleased& released) {
   std::string body;
+  AppendHeldReleased(released, body);
+  return body;
+}
+
+void AppendHeldReleased(const HeldReleased& released, std::string& body) {
   ByteWriter writer(body);
-  writer.U8(kHeldVersion);
+  writer.U8(released.packed ? kPackedReleaseVersion : kHeldVersion);
   writer.U8(static_cast<uint8_t>(released.kind));
   writer.U32(released.topic_id);
   writer.U32(static_cast<uint32_t>(released.queue));
@@ -86,12 +93,12 @@ std::string EncodeHeldReleased(const HeldReleased& released) {
   writer.I64(released.id);
   writer.I64(released.offset);
   writer.I64(released.store_time_ms);
-  return body;
 }
 
 absl::StatusOr<HeldReleased> DecodeHeldReleased(std::string_view body) {
-  FULMAR_ASSIGN_OR_RETURN(ByteReader reader, Begin(body, "release of a held message"));
   HeldReleased released;
+  released.packed = body.starts_with(static_cast<char>(kPackedReleaseVersion));
+  FULMAR_ASSIGN_OR_RETURN(ByteReader reader, Begin(body, "release of a held message", released.packed ? kPackedReleaseVersion : kHeldVersion));
   released.kind = ReadKind(reader);
   released.topic_id = reader.U32();
   released.queue = static_cast<int32_t>(reader.U32());

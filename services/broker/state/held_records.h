@@ -10,8 +10,8 @@
 
 // Bodies of the records of held messages. Numbers are little-endian; decoding gives DataLoss on damage.
 //
-//   kHeldMessage   u8 version=1 | u8 kind | u8 flags (1 released, 2 parked, 4 dated) | u8 0 | u32 checks | i64 id | i64 due ms | message record
-//   kHeldReleased  u8 version=1 | u8 kind | u32 topic_id | u32 queue | u32 tag hash | u32 message bytes | i64 id | i64 offset | i64 store time ms
+//   kHeldMessage   u8 version=1 | u8 kind | u8 flags (1 released, 2 parked, 4 dated, 8 by topic) | u8 0 | u32 checks | i64 id | i64 due ms | message record
+//   kHeldReleased  u8 version=1, or 2 if packed | u8 kind | u32 topic_id | u32 queue | u32 tag hash | u32 message bytes | i64 id | i64 offset | i64 store time ms
 //   kHeldDropped   u8 version=1 | u8 kind | u8 reason | u32 topic_id | i64 id
 //   kHeldUpdated   u8 version=1 | u8 flags (2 parked) | u32 checks | i64 id | i64 due ms
 //
@@ -23,7 +23,7 @@ namespace fulmar::broker {
 enum class HeldKind : uint8_t { kTimed = 1, kHalf = 2 };
 enum class DropReason : uint8_t { kRecalled = 1, kRolledBack = 2, kTopicDeleted = 3 };
 
-inline constexpr size_t kHeldHeaderBytes = 24;
+inline constexpr size_t kHeldHeaderBytes = 24, kHeldReleasedBytes = 42;
 
 // What a classic producer has decided about a held message. Its message record has no place yet, and keeps `queue` + 1 as its queue and
 // `producer_group` as its offset.
@@ -41,6 +41,7 @@ struct HeldMessageRecord {
   int64_t due_ms = 0;     // timers: delivery time; half messages: next check (parked: when it was parked)
   std::string_view message;  // EncodeMessageRecord(); placed with its topic and the time of its send, and its HeldChoice
   bool dated = false;     // its id also has the time of its send; from format version 3 on
+  bool by_topic = false;  // it waits in the lane of its topic (held_messages.h); from format version 5 on
 };
 std::string EncodeHeldMessage(const HeldMessageRecord& record);
 absl::StatusOr<HeldMessageRecord> DecodeHeldMessage(std::string_view body);
@@ -60,8 +61,12 @@ struct HeldReleased {
   int64_t id = 0;
   int64_t offset = 0;
   int64_t store_time_ms = 0;
+  // It shares rows of the index with the other releases of its entry; from format version 5 on. The record must say so itself, because an
+  // index that is built again may learn the format version only later.
+  bool packed = false;
 };
 std::string EncodeHeldReleased(const HeldReleased& released);
+void AppendHeldReleased(const HeldReleased& released, std::string& body);
 absl::StatusOr<HeldReleased> DecodeHeldReleased(std::string_view body);
 
 struct HeldDropped {

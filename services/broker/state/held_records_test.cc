@@ -22,6 +22,17 @@ TEST(HeldRecordsTest, TheBytesAreThoseOfTheDrawing) {
   EXPECT_EQ(Hex(EncodeHeldUpdated({.parked = true, .checks = 3, .id = 5, .due_ms = 6})), "01" "02" "03000000" "0500000000000000" "0600000000000000");
 }
 
+TEST(HeldRecordsTest, FormatVersion5MarksLanesAndPackedReleases) {
+  const std::string message = EncodeHeldMessage({.message = "m", .by_topic = true});
+  const std::string released = EncodeHeldReleased({.id = 1, .packed = true});
+
+  EXPECT_EQ(Hex(message.substr(0, 4)), "01010800");
+  EXPECT_TRUE(DecodeHeldMessage(message)->by_topic);
+  EXPECT_EQ(Hex(released.substr(0, 2)), "0201");
+  EXPECT_EQ(released.size(), kHeldReleasedBytes);
+  EXPECT_TRUE(DecodeHeldReleased(released)->packed);
+}
+
 TEST(HeldRecordsTest, WhatWasWrittenIsReadAndNothingShorter) {
   const std::string message = EncodeHeldMessage({.kind = HeldKind::kTimed, .id = 0, .due_ms = 12345, .message = "body"});
   ASSERT_TRUE(DecodeHeldMessage(message).ok());

@@ -9,15 +9,15 @@
 
 namespace fulmar::broker {
 
-// What was last written of held messages, by their ids, so that a message with a short delay or a quick commit never
-// makes the shard ask RocksDB. It knows the last 28,000 to 56,000, in two tables of which the older is emptied when the
-// newer is full.
+// What was last written or read of held messages, by their ids, so that a message with a short delay or a quick commit
+// never makes the shard ask RocksDB, and any other only once. It knows the last 28,000 to 56,000, in two tables of
+// which the older is emptied when the newer is full.
 template <class Value>
 class RecentHeld {
  public:
   // Valid until the next change.
-  const Value* Find(int64_t id) const {
-    for (const Table* const table : {&newer_, &older_}) {
+  Value* Find(int64_t id) {
+    for (Table* const table : {&newer_, &older_}) {
       if (const auto found = table->find(id); found != table->end()) return &found->second;
     }
     return nullptr;

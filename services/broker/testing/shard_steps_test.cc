@@ -14,6 +14,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
+#include "services/broker/state/dedup_runs.h"
 #include "services/broker/testing/shard_cleaning_testing.h"
 #include "services/broker/testing/shard_held_testing.h"
 #include "services/index/rows/step_work_testing.h"
@@ -156,7 +157,7 @@ TEST_F(ShardStepsTest, RetentionCarriesWaitingMessagesInBoundedSteps) {
 
   ExpectRemovedInBoundedSteps();
 
-  EXPECT_EQ(Rows("wt"), kStored);
+  EXPECT_EQ(Rows("wT"), kStored);
   EXPECT_EQ(Rows("wb"), kStored);
 }
 
@@ -220,7 +221,7 @@ TEST_F(ShardStepsTest, ExpiredDedupKeysBetweenTwoThatStayArePassedInBoundedSteps
 
   ExpectBoundedSteps(absl::Seconds(30));
 
-  EXPECT_EQ(Rows("dk"), 2);
+  EXPECT_EQ(Rows("d"), 2);
 }
 
 TEST_F(ShardStepsTest, DedupKeysExpireAsFastAsTheyCome) {
@@ -233,7 +234,9 @@ TEST_F(ShardStepsTest, DedupKeysExpireAsFastAsTheyCome) {
     world.scheduler.RunFor(absl::Seconds(1));
   }
 
-  EXPECT_LE(Rows("dk"), 2 * kPerSecond);
+  DedupRuns runs(*world.kv, SIZE_MAX);
+  runs.Load();
+  EXPECT_LE(Rows("dk") + static_cast<int64_t>(runs.keys()), 2 * kPerSecond);
 }
 
 TEST_F(ShardStepsTest, MessagesThatFallDueAtOneInstantAreReleasedInBoundedSteps) {
@@ -242,7 +245,7 @@ TEST_F(ShardStepsTest, MessagesThatFallDueAtOneInstantAreReleasedInBoundedSteps)
 
   const MostWork most = Watch(absl::Minutes(2));
 
-  EXPECT_EQ(Rows("wt"), 0);
+  EXPECT_EQ(Rows("wT"), 0);
   EXPECT_LE(most.rows, kMostRows);
   EXPECT_LE(most.rows_to_apply, kMostRowsToApply);
 }
@@ -1058,6 +1061,22 @@ TEST_F(FloodTest, ASendToAnotherTopicPassesItAndItKeepsItsOrder) {
   }
 }
 
+TEST_F(FloodTest, ASendThatWouldWaitLongIsRefusedAtOnceHoweverFewBytesWait) {
+  world.options.log.max_pending_bytes = 1 << 30;
+  world.Start();
+
+  for (int i = 0; i < 4; ++i) Flood("later");
+  ASSERT_TRUE(world.scheduler.RunUntil([this] { return !stored_.empty(); }, absl::Minutes(1)));
+  const size_t refused_at_once = refused_.size();
+  const auto has_all = [this] { return stored_.size() + refused_.size() == 4 * kSends; };
+  ASSERT_TRUE(world.scheduler.RunUntil(has_all, absl::Minutes(1)));
+
+  EXPECT_NEAR(stored_.size(), 130, 5);  // A delayed message counts as 8 µs.
+  EXPECT_EQ(refused_.size(), refused_at_once);
+  EXPECT_NE(why_.message().find("a second of work"), std::string::npos) << why_;
+  EXPECT_TRUE(world.Send("once", {"x"}).ok());
+}
+
 TEST_F(FloodTest, WhatWaitsForItsTurnIsBounded) {
   world.options.log.max_pending_bytes = 8 << 20;
   world.Start();
@@ -1068,7 +1087,7 @@ TEST_F(FloodTest, WhatWaitsForItsTurnIsBounded) {
   EXPECT_GE(stored_.size(), 9u);
   EXPECT_FALSE(refused_.empty());
   EXPECT_NE(why_.message().find("topic 'later' gets messages faster"), std::string::npos) << why_;
-  EXPECT_EQ(Rows("wt"), std::ssize(stored_) * kBatch);
+  EXPECT_EQ(Rows("wT"), std::ssize(stored_) * kBatch);
 }
 
 TEST_F(FloodTest, WhatWaitsForItsTurnIsAnsweredWhenTheShardStops) {
@@ -1257,10 +1276,27 @@ TEST_F(FollowerStepsTest, AFloodIsAppliedInBoundedStepsButSharesItsSyncs) {
 
   EXPECT_GE(world.Status().log.committed.value - before.committed.value, 32);
   for (auto& [id, replica] : replicas_) {
-    EXPECT_EQ(RowsOf(replica.kv, "wt"), 64 * 50) << id;
+    EXPECT_EQ(RowsOf(replica.kv, "wT"), 64 * 50) << id;
     std::optional<absl::StatusOr<ShardStatus>> status;
     replica.shard->Status([&status](auto result) { status = std::move(result); });
     EXPECT_LE(world.Await(status)->log.syncs, before.syncs + 24) << id;  // each of the small segments takes some
+  }
+}
+
+TEST_F(FollowerStepsTest, AllReplicasReleaseAFloodInBoundedStepsAndIntoTheSameRows) {
+  Store("later", kStored, absl::Minutes(1));
+
+  ExpectBoundedSteps(absl::Minutes(2));
+
+  const auto rows_of_held = [](const Replica& replica) {
+    auto rows = replica.kv.Contents();
+    std::erase_if(rows, [](const auto& row) { return !row.first.starts_with("w") && !row.first.starts_with("q"); });
+    return rows;
+  };
+  for (const auto& [id, replica] : replicas_) {
+    EXPECT_EQ(RowsOf(replica.kv, "wT"), 0) << id;
+    EXPECT_LE(RowsOf(replica.kv, "wd") + RowsOf(replica.kv, "q"), kStored / 16) << id;
+    EXPECT_TRUE(rows_of_held(replica) == rows_of_held(replicas_.at(1))) << id;
   }
 }
 
@@ -1276,7 +1312,7 @@ TEST_F(FollowerStepsTest, ANewLeaderAndSearchesPassReleasedTimersInBoundedSteps)
   ExpectBoundedSteps(absl::Minutes(1));
 
   EXPECT_EQ(found, 32u);
-  for (const auto& [id, replica] : replicas_) EXPECT_EQ(RowsOf(replica.kv, "wt"), 0) << id;
+  for (const auto& [id, replica] : replicas_) EXPECT_EQ(RowsOf(replica.kv, "wT"), 0) << id;
 }
 
 // Each of many groups has progress in one of a few topics, and lacks its only message.

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <memory>
@@ -185,6 +186,25 @@ TEST_F(ShardTransactionsTest, AMessageMayWantAnotherTimeForItsFirstCheck) {
   EXPECT_EQ(questions[0].body, "soon");
   while (questions.back().body != "late") world.scheduler.RunFor(absl::Seconds(10));
   EXPECT_GE(questions.back().at, sent + absl::Hours(1) - absl::Milliseconds(1));
+}
+
+TEST_F(ShardTransactionsTest, TheOverdueChecksOfOneTopicDoNotHoldUpThoseOfAnother) {
+  Connect("producer");
+  for (int i = 0; i < 500; ++i) ASSERT_TRUE(SendHalf(absl::StrCat(i), absl::Minutes(1)).ok());
+  ASSERT_TRUE(SendHalf("other", absl::Minutes(2), "mixed").ok());
+
+  world.clock.JumpWall(absl::Minutes(3));
+  world.scheduler.RunFor(absl::Seconds(5));
+
+  ASSERT_THAT(questions, SizeIs(501));
+  EXPECT_LT(std::ranges::find(questions, "other", &Question::body) - questions.begin(), 40);
+}
+
+TEST_F(ShardTransactionsTest, TheListHasTheTransactionsOfAllTopicsInTheOrderOfTheirChecks) {
+  for (const int minutes : {3, 6, 1, 4, 2, 5})
+    ASSERT_TRUE(SendHalf(absl::StrCat(minutes), absl::Minutes(minutes), minutes % 2 == 0 ? "money" : "mixed").ok());
+
+  EXPECT_THAT(Bodies(List()), ElementsAre("1", "2", "3", "4", "5", "6"));
 }
 
 TEST_F(ShardTransactionsTest, AnEndedTransactionIsNotChecked) {

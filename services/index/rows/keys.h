@@ -41,9 +41,11 @@
 //   held messages (timers, half messages), a broker shard only; see broker/held_messages.h:
 //   'w' 'i' id u64                                            state of one held message
 //   'w' 't' | 'h' | 'p'  due i64 ms | id u64                  nothing; timers, half messages, parked half messages, in the order of their time
+//   'w' 'T' | 'H' | 'P'  topic_id u32 | due i64 ms | id u64   nothing; the same in the lane of their topic, if they were sent in format version 5
 //   'w' 'b' position u64                                      id i64: whose body lies there | queue + 1 u32 | producer group u64, unless both are 0
-//   'w' 'd' position u64                                      id i64: who ended (was released or dropped) by the record there
-//   'w' 'n'                                                   counts and bytes of what waits
+//   'w' 'd' position u64                                      id i64: who ended (was released or dropped) by the record there. If that is a packed release,
+//                                                             up to 63 ids of the releases before it in its entry come first
+//   'w' 'n' | topic_id u32, or nothing                        counts and bytes of what waits in the lanes of that topic, or in the shared ones
 //   'd' ...                                                   messages inside dedup windows, a broker shard only; see broker/dedup_index.h
 //   'z' ...                                                   channels and their readers, a broker shard only; see broker/state/channels/channel_rows.h
 //   offset service only:
@@ -52,6 +54,7 @@
 //   'x' version u64                                           stored: a deletion (offset/state/records.h)
 //   'P' shard 0 group 0 topic_id u32 | queue u32 | instance | changes   stored: QueueProgress. instance: the client of a broadcast group, else
 //                                                             nothing. changes: 0 | its sequence u64, of a copy that says only what changed
+//   'M'                                                       stored: old name 0 new name, of a group whose older 'P' rows are being moved
 //   'L' group 0 key                                           stored: an entry of the ledger (offset/ledger_records.h)
 //   'E' expires i64 ms | group 0 key                          stored: nothing; the ledger's entries in the order of their end
 //   'l'                                                       how many entries the ledger has u64; not there: none

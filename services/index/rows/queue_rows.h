@@ -12,7 +12,7 @@
 #include "services/index/store/kv_store.h"
 
 // The rows of a queue. A row is a single entry (keys.h) or, from format 2 on, a *run*: entries with consecutive
-// offsets, none of them held or carried. A run has the key of its last offset, so a seek for any of its offsets finds
+// offsets, none of them carried. A run has the key of its last offset, so a seek for any of its offsets finds
 // it. Rows never overlap.
 //
 //   run:    position of the first entry + 2^63, u64 | number of entries - 1, u8 | the entries
@@ -22,6 +22,7 @@
 //            4  tag hash, u32
 //            8  store time - that of the entry before, signed varint
 //           16  message group, u64
+//           32  id of the held message - that of the entry before, signed varint; from format version 5 on
 namespace fulmar::index {
 
 inline constexpr int64_t kMaxRunEntries = 256;
@@ -38,17 +39,23 @@ absl::Status ForEachEntryOfRow(std::string_view key, std::string_view value,
 // Puts entries into as few rows as possible. Borrows: the batch.
 class RowPacker {
  public:
-  explicit RowPacker(KvBatch& batch) : batch_(batch) {}
+  // Whether the entries of messages that were held may be in runs.
+  enum class Held : uint8_t { kInRuns, kSingle };
+  explicit RowPacker(KvBatch& batch, Held held = Held::kInRuns) : batch_(batch), held_(held) {}
 
   void Add(QueueId queue, const QueueEntry& entry);
   // Puts the row that is under way into the batch. Call it after the last Add().
   void EndRow();
 
  private:
+  bool FitsRun(const QueueEntry& entry) const {
+    return (entry.held == 0 || held_ == Held::kInRuns) && entry.copy.value == 0;
+  }
   void BeginRun();
   void Encode(const QueueEntry& before, const QueueEntry& entry);
 
   KvBatch& batch_;
+  const Held held_;
   QueueId queue_;
   QueueEntry last_;
   int64_t count_ = 0;

@@ -52,11 +52,10 @@ absl::Status QueueWriter::CloseBlocks(QueueId queue, int64_t old_end, int64_t ne
 }
 
 absl::Status QueueWriter::Finish() {
-  RowPacker packer(batch_);
-  PackAppended(packer);
+  PackAppended();
   absl::Status status;
   for (const auto& [queue, edits] : edits_) {
-    if (!removed_.contains(queue)) status.Update(SplitStoredRuns(queue, edits, packer));
+    if (!removed_.contains(queue)) status.Update(SplitStoredRuns(queue, edits));
     WriteEdits(queue, edits);
     status.Update(EditGroupRows(queue, edits));
   }
@@ -84,7 +83,8 @@ absl::Status QueueWriter::EditGroupRows(QueueId queue, const Edits& edits) {
   return groups_.RemoveFromBlocks(batch_, queue, members);
 }
 
-[[gnu::flatten]] void QueueWriter::PackAppended(RowPacker& packer) {
+[[gnu::flatten]] void QueueWriter::PackAppended() {
+  RowPacker packer(batch_, std::exchange(packs_held_, false) ? RowPacker::Held::kInRuns : RowPacker::Held::kSingle);
   for (const Chain& chain : chains_) {
     const auto edits = edits_.find(chain.queue);
     for (size_t i = chain.first; i != kNoLink; i = appended_[i].next) {
@@ -96,7 +96,8 @@ absl::Status QueueWriter::EditGroupRows(QueueId queue, const Edits& edits) {
 }
 
 // The old row need not be deleted: its key goes either to the last piece or to an edit.
-absl::Status QueueWriter::SplitStoredRuns(QueueId queue, const Edits& edits, RowPacker& packer) const {
+absl::Status QueueWriter::SplitStoredRuns(QueueId queue, const Edits& edits) const {
+  RowPacker packer(batch_);
   const auto row =
       kv_.Scan(QueueEntryKey(queue, edits.begin()->first), EndOfRowsBelow(queue, edits.rbegin()->first + 1));
   while (row->Valid()) {

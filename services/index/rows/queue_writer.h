@@ -15,8 +15,6 @@
 
 namespace fulmar::index {
 
-class RowPacker;
-
 // Collects what one batch changes in the entries of queues, and turns it into rows (queue_rows.h). The new entries of
 // a queue become runs. A run is split around entries that are replaced or forgotten; as that happens only in Finish(),
 // a batch may change the same run many times.
@@ -28,6 +26,8 @@ class QueueWriter {
 
   // Adds an entry whose offset is above all that the queue has had.
   void Append(QueueId queue, const QueueEntry& entry);
+  // Lets the runs of this batch take the entries of messages that were held, which needs format version 5.
+  void PackHeld() { packs_held_ = true; }
   // Adds an entry at any offset, or replaces the one that is there.
   void Replace(QueueId queue, const QueueEntry& entry);
   // Forgets the entry with this offset and message group, if there is one.
@@ -60,8 +60,8 @@ class QueueWriter {
 
   bool IsEdited(QueueId queue, int64_t offset) const;
   absl::Status EditGroupRows(QueueId queue, const Edits& edits);
-  void PackAppended(RowPacker& packer);
-  absl::Status SplitStoredRuns(QueueId queue, const Edits& edits, RowPacker& packer) const;
+  void PackAppended();
+  absl::Status SplitStoredRuns(QueueId queue, const Edits& edits) const;
   void WriteEdits(QueueId queue, const Edits& edits);
 
   const KvStore& kv_;
@@ -69,6 +69,7 @@ class QueueWriter {
   KvBatch& batch_;
   std::vector<Appended> appended_;
   std::vector<Chain> chains_;  // ordered by queue
+  bool packs_held_ = false;
   std::map<QueueId, Edits> edits_;
   std::set<QueueId> removed_;  // the store still shows their rows
 };

@@ -35,6 +35,21 @@ TEST(QueueRowsTest, ARunHasTheseBytes) {
             absl::StrCat("1000000000000080", "02", "0e203000000004", "010c", "100900000000000000"));
 }
 
+TEST(QueueRowsTest, HeldMessagesShareARunOnlyWhereThatIsAllowed) {
+  const auto pack = [](RowPacker::Held held) {
+    KvBatch batch;
+    RowPacker packer(batch, held);
+    packer.Add({1, 0}, {.offset = 0, .position = {0x10}, .held = 9});
+    packer.Add({1, 0}, {.offset = 1, .position = {0x10}, .held = 7});
+    packer.EndRow();
+    return batch;
+  };
+
+  EXPECT_EQ(absl::BytesToHexString(pack(RowPacker::Held::kInRuns).ops().at(0).value),
+            absl::StrCat("1000000000000080", "01", "2012", "2003"));
+  EXPECT_EQ(pack(RowPacker::Held::kSingle).ops().size(), 2U);
+}
+
 TEST(QueueRowsTest, ADamagedRunIsDataLoss) {
   const auto is_refused = [](int64_t last, const std::string& value) {
     return absl::IsDataLoss(ForEachEntryOfRow(QueueEntryKey({}, last), value, [](const QueueEntry&) { return true; }));
@@ -61,7 +76,7 @@ class QueueRunsModelTest : public ::testing::Test {
       if (Below(5) == 0) newest_.tag_hash = static_cast<uint32_t>(random_());
       if (Below(5) == 0) newest_.store_time_ms += Below(1000);
       if (Below(9) == 0) newest_.group = Below(4) == 0 ? random_() : 0;
-      newest_.held = Below(400) == 0 ? 77 : 0;
+      newest_.held = Below(newest_.held == 0 ? 400 : 2) == 0 ? 1 + Below(INT64_MAX) : 0;
       appended_[queue].push_back(newest_);
       writer_.Append(queue, newest_);
       QueueIndex::Append(single_batch_, queue, newest_);
@@ -100,6 +115,7 @@ class QueueRunsModelTest : public ::testing::Test {
   }
 
   void Write() {
+    if (Below(2) == 0) writer_.PackHeld();
     ASSERT_TRUE(writer_.Finish().ok());
     runs_.Write(std::exchange(run_batch_, {}));
     singles_.Write(std::exchange(single_batch_, {}));
