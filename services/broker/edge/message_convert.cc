@@ -42,6 +42,8 @@ absl::Status CheckProperties(const wire::MessageFields& message, const MessageLi
     bytes += property.key.size() + property.value.size();
   }
   FULMAR_RETURN_IF_ERROR(CheckTag(message.tag.value_or(""sv)));
+  if (message.keys.size() > wire::kMaxKeys)
+    return errors::MessagePropertiesTooLarge(absl::StrCat("the message has ", message.keys.size(), " keys or more, at most ", wire::kMaxKeys, " are allowed"));
   for (const std::string_view key : message.keys) {
     FULMAR_RETURN_IF_ERROR(CheckKey(key));
     bytes += key.size();
@@ -201,6 +203,10 @@ absl::StatusOr<SendCommand> ToSendCommand(const wire::SendRequest& request, cons
   if (request.messages.empty()) return errors::MessageCorrupted("there is no message to send");
   if (request.messages.size() > limits.max_messages)
     return errors::PayloadTooLarge(absl::StrCat(request.messages.size(), " messages in one request, at most ", limits.max_messages, " are allowed"));
+  if (request.keys > wire::kMaxKeysOfAll) {
+    return errors::PayloadTooLarge(absl::StrCat("the first ", request.messages.size(), " messages of the request have ", request.keys, " keys together, at most ",
+                                                wire::kMaxKeysOfAll, " are allowed; send fewer messages at once"));
+  }
   SendCommand command;
   command.client = ClientOf(call);
   command.topic = TopicOf(request.messages.front(), call);

@@ -122,6 +122,22 @@ TEST(ToSendCommandTest, MessagesOfOneRequestBelongTogether) {
   EXPECT_EQ(good->messages[2].message_id, "id2");
 }
 
+TEST(ToSendCommandTest, TooManyKeysAreRefusedWithTheirLimit) {
+  const auto convert = [](int messages, size_t keys) {
+    pb::SendMessageRequest request = Request(messages);
+    for (pb::Message& message : *request.mutable_messages()) {
+      for (size_t i = 0; i < keys; ++i) SystemOf(message).add_keys("k");
+    }
+    return Convert(request).status();
+  };
+
+  EXPECT_TRUE(convert(128, 1024).ok());
+  EXPECT_EQ(V2CodeOf(convert(128, 1025)), 41300);
+  EXPECT_THAT(convert(128, 1500).message(), HasSubstr("keys together, at most 131072"));
+  EXPECT_TRUE(convert(1, wire::kMaxKeys).ok());
+  EXPECT_THAT(convert(1, 20'000).message(), HasSubstr("keys or more, at most 16384"));
+}
+
 TEST(ToSendCommandTest, TheTypeIsWhatTheMessageAsksForWhateverItSays) {
   const auto type_with = [](const std::function<void(pb::Message&)>& change) {
     pb::SendMessageRequest request = Request();

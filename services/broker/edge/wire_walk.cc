@@ -33,9 +33,7 @@ void Text(Reader& in, std::optional<std::string_view>& out) {
   if (in.Is(WireType::kBytes)) Text(in, out.emplace());
 }
 void Text(Reader& in, std::vector<std::string_view>& out, size_t max) {
-  if (!in.Is(WireType::kBytes)) return;
-  if (out.size() >= max) return in.Fail();
-  Text(in, out.emplace_back());
+  if (in.Is(WireType::kBytes) && out.size() <= max) Text(in, out.emplace_back());
 }
 void Number(Reader& in, int32_t& out) {
   if (in.Is(WireType::kVarint)) out = static_cast<int32_t>(in.varint());
@@ -191,13 +189,13 @@ void SendRequest::Clear() {
     KeepAsSpare(message.keys, spare_keys);
   }
   messages.clear();
+  keys = 0;
 }
 
 // Flattened, so that the readers stay in registers.
 [[gnu::flatten]] bool ParseMessagesOf(std::string_view bytes, SendRequest& request, absl::FunctionRef<void(Reader)> other) {
   Reader in(bytes);
-  size_t keys = 0;
-  while (request.messages.size() <= kMaxMessages && in.Next()) {
+  while (!request.is_cut() && in.Next()) {
     if (in.field() != 1 || !in.Is(WireType::kBytes)) {
       other(in);
       continue;
@@ -206,8 +204,7 @@ void SendRequest::Clear() {
     TakeSpare(message.properties, request.spare_properties);
     TakeSpare(message.keys, request.spare_keys);
     Sub<ParseMessage>(in, message);
-    keys += message.keys.size();
-    if (keys > kMaxKeysOfAll) in.Fail();
+    request.keys += message.keys.size();
   }
   return in.ok();
 }

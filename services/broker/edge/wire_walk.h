@@ -25,7 +25,7 @@ using namespace fulmar::wire;  // fields, from which messages are made here
 
 inline constexpr size_t kMaxMessages = 1024;    // of a SendMessage
 inline constexpr size_t kMaxProperties = 128;   // of a message
-// Of a message, and of all messages of a request. Their text has a lower limit, so more than that are empty ones, and such a request is none.
+// Of a message, and of all messages of a request. The parser stops after the message that exceeds the latter.
 inline constexpr size_t kMaxKeys = 16 * 1024, kMaxKeysOfAll = 128 * 1024;
 inline constexpr size_t kMaxAckEntries = 1024;  // of an AckMessage
 
@@ -56,6 +56,9 @@ struct MessageFields {
 
 struct SendRequest {
   std::vector<MessageFields> messages;
+  size_t keys = 0;  // of all messages
+  // The request is over a limit, so the parser has left out the rest.
+  bool is_cut() const { return messages.size() > kMaxMessages || keys > kMaxKeysOfAll; }
   // Keeps the memory of short lists for the messages of the next request.
   void Clear();
   std::vector<std::vector<PropertyView>> spare_properties;

@@ -256,7 +256,7 @@ TEST(WireWalkTest, NoMoreEntriesAreKeptThanShowThatThereAreTooMany) {
     for (size_t i = 0; i < count; ++i) bytes += entry;
     return bytes;
   };
-  const std::string properties = repeated(std::string_view("\x12\x00", 2), 1000), keys = repeated(std::string_view("\x12\x00", 2), kMaxKeys + 1);
+  const std::string properties = repeated(std::string_view("\x12\x00", 2), 1000), keys = repeated(std::string_view("\x12\x00", 2), 2 * kMaxKeys);
   const auto field = [](char tag, const std::string& bytes) {
     std::string out(1, tag);
     size_t size = bytes.size();
@@ -269,7 +269,10 @@ TEST(WireWalkTest, NoMoreEntriesAreKeptThanShowThatThereAreTooMany) {
   EXPECT_EQ(send.messages.size(), kMaxMessages + 1);
   EXPECT_TRUE(ParseSendRequest(field('\x0a', properties), with_properties));
   EXPECT_EQ(with_properties.messages.at(0).properties.size(), kMaxProperties + 1);
-  EXPECT_FALSE(ParseSendRequest(field('\x0a', field('\x1a', keys)), with_keys));
+  EXPECT_TRUE(ParseSendRequest(repeated(field('\x0a', field('\x1a', keys)), 20), with_keys));
+  EXPECT_EQ(with_keys.messages.at(0).keys.size(), kMaxKeys + 1);
+  EXPECT_EQ(with_keys.messages.size(), kMaxKeysOfAll / kMaxKeys);
+  EXPECT_TRUE(with_keys.is_cut());
   AckRequest ack;
   EXPECT_TRUE(ParseAckRequest(repeated(std::string_view("\x1a\x00", 2), 100'000), ack));
   EXPECT_EQ(ack.entries.size(), kMaxAckEntries + 1);

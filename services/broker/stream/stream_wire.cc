@@ -84,7 +84,7 @@ absl::StatusOr<PublishHead> ReadPublishRequest(std::string_view request, std::st
   PublishHead head;
   messages.Clear();
   const bool parsed = wire::ParseMessagesOf(request, messages, [&head](wire::Reader in) { ReadFieldOfHead(in, head); });
-  if (parsed && messages.messages.size() <= wire::kMaxMessages) return CheckHead(head, request, stream_topic);
+  if (parsed && !messages.is_cut()) return CheckHead(head, request, stream_topic);
   // The parser has stopped early, and the error must name the batch.
   FULMAR_ASSIGN_OR_RETURN(head, ReadPublishHead(request, stream_topic));
   if (!parsed) return ErrorOfBatch(head.sequence, NoPublishRequest());
