@@ -113,7 +113,7 @@ class Parser {
 
   Index Add(Node node) {
     for (const size_t child : node.children) node.depth = std::max(node.depth, At(child).depth + 1);
-    if (node.depth > kMaxDepth) return ErrorAt(expression_, node.at, absl::StrCat("expected at most ", kMaxDepth, " operators within each other"));
+    if (node.depth > kMaxDepth) return ErrorAt(expression_, node.at, absl::StrCat("expected at most ", kMaxDepth - 1, " operators within each other"));
     tree_.nodes.push_back(std::move(node));
     return tree_.nodes.size() - 1;
   }

@@ -284,6 +284,16 @@ bool Refused(std::string_view expression, std::string_view why) {
   return V2CodeOf(status) == 40010 && absl::StrContains(status.message(), why);
 }
 
+TEST(SqlFilterTest, TheLimitsOfNestingAreThoseOfTheirErrorsAndOfTheManual) {
+  const auto in_parentheses = [](int levels) { return absl::StrCat(Repeated("(", levels), "a = 1", Repeated(")", levels)); };
+  const auto of_operators = [](int operators) { return absl::StrCat(Repeated("NOT ", operators - 1), "a = 1"); };
+
+  EXPECT_TRUE(SqlFilter::Compile(in_parentheses(192)).ok());
+  EXPECT_TRUE(Refused(in_parentheses(193), "at most 192 levels of parentheses"));
+  EXPECT_TRUE(SqlFilter::Compile(of_operators(63)).ok());
+  EXPECT_TRUE(Refused(of_operators(64), "at most 63 operators within each other"));
+}
+
 TEST(SqlFilterTest, DepthIsBounded) {
   EXPECT_TRUE(SqlFilter::Compile(absl::StrCat(Repeated("(", 150), "a = 1", Repeated(")", 150))).ok());
   EXPECT_TRUE(Refused(absl::StrCat(Repeated("(", 200), "a = 1", Repeated(")", 200)), "levels of parentheses"));

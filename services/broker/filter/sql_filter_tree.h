@@ -60,7 +60,7 @@ struct Tree {
 
 // Bounds of one expression: every receive may carry one.
 inline constexpr size_t kMaxExpressionBytes = 16 * 1024;
-inline constexpr int kMaxDepth = 64;           // of operators within operators
+inline constexpr int kMaxDepth = 64;           // of nodes within nodes: 63 operators around a value
 inline constexpr size_t kMaxProperties = 64;   // different ones
 
 // Errors: IllegalFilterExpression, which says the column and what was expected there.
