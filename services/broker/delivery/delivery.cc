@@ -455,6 +455,14 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
     return Taken::kNoRoom;
   }
   std::optional<common::SharedBytes> body = TryReadMessage(context_, queue.queue.id, *entry);
+  if (!body.has_value() && sieve_ != nullptr && IsFiltered(queue, receive)) {
+    body = sieve_->BodyOf(queue.queue.id, *entry);
+    if (!body.has_value() && queue.subscription.topic->definition.type != index::TopicType::kPriority) return Taken::kQueueWaits;
+    if (!body.has_value()) {  // No lower priority may pass it.
+      bytes = context_.options.max_batch_bytes;
+      return Taken::kNoRoom;
+    }
+  }
   bool matches = false;
   if (IsFiltered(queue, receive) && !body.has_value()) budget -= queue.subscription.takers.CostOf(looks.bytes);  // the exact test follows its reading
   if (IsFiltered(queue, receive) && body.has_value() && !MustCheckOrigins(receive.command.client, receive.command.topic)) {
@@ -524,6 +532,7 @@ void Delivery::StartReads(WaitingReceive& receive) {
   receive.taken_from = receive.taken.front().queue->subscription.id;
   if (receive.unread.empty()) return Finish(receive);
   receive.reading = true;
+  if (NeedsSieve(receive)) return ReadWithSieve(receive);
   ReadMessages(context_, std::exchange(receive.unread, {}), [this, id = receive.id](std::vector<MessageToRead> messages) { OnRead(id, std::move(messages)); });
 }
 

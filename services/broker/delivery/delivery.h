@@ -3,7 +3,9 @@
 
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/container/btree_set.h"
@@ -132,6 +134,18 @@ class Delivery {
   void Expire(SubscribedQueue& queue, int64_t offset);
   void StartReads(WaitingReceive& receive);
   void OnRead(ReceiveId id, std::vector<MessageToRead> messages);
+  // SQL filters over a cold backlog: delivery_with_sieve.cc.
+  struct Sieve {
+    std::vector<MessageToRead> messages;  // of one queue, by their offsets
+    size_t used = 0;
+
+    std::optional<common::SharedBytes> BodyOf(index::QueueId queue, const index::QueueEntry& entry);
+  };
+  using SievedQueue = std::pair<uint64_t, int32_t>;  // Subscription::id, queue
+  static bool NeedsSieve(const WaitingReceive& receive);
+  // As StartReads(), and also reads the messages that follow.
+  void ReadWithSieve(WaitingReceive& receive);
+  void PassSieve(ReceiveId id, Sieve sieve);
   void Finish(WaitingReceive& receive);
   // Gives back what the client's user must not see (denied_origins.h), which costs no attempt. Returns the first refusal.
   absl::Status ReleaseDenied(WaitingReceive& receive, int64_t now_ms);
@@ -161,6 +175,8 @@ class Delivery {
   ParkedReceives parked_;
   RetryFinder retry_finder_;
   std::vector<TakenMessage> spare_taken_;  // empty; the next receive uses its memory, which is still in the processor's cache
+  Sieve* sieve_ = nullptr;                 // during PassSieve()
+  absl::btree_set<SievedQueue> sieved_;    // a sieve is being read there
   int64_t delayed_errors_ = 0;
   std::deque<uint64_t> woken_;              // Subscription ids
   absl::btree_set<uint64_t> without_room_;  // the same

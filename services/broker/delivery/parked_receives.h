@@ -45,6 +45,7 @@ struct WaitingReceive {
   uint64_t batch = 0;         // DeliveredBatches::NameOf(); 0: its answer is not remembered
   std::vector<TakenMessage> taken;
   std::vector<MessageToRead> unread;  // of `taken`, until their reading begins
+  size_t sieves = 0;          // how many messages its next read brings ahead for its filter (delivery_with_sieve.cc)
   bool reading = false;       // then it is not in the WaitingLine
   bool scanning = false;      // its last pass ended before the end of the queues
 };

@@ -85,6 +85,7 @@ void Pulls::Pull(ReceiveId id, PullCommand command, Done<PullOutcome> done) {
     waiting->next = own->progress.cursor();
   }
   command.max_messages = std::clamp(command.max_messages, 1, context_.options.max_batch);
+  waiting->reads_at_once = static_cast<size_t>(command.max_messages);
   // The clock's millisecond is cut off: one more, so that no poll ends before its time.
   const int64_t wait_ms = absl::ToInt64Milliseconds(command.wait);
   waiting->deadline_ms = context_.NowMs() + wait_ms + (wait_ms > 0 ? 1 : 0);
@@ -190,7 +191,7 @@ absl::StatusOr<std::vector<index::QueueEntry>> Pulls::Choose(Waiting& pull, cons
   const uint64_t own_limit = context_.options.max_batch_bytes;
   const uint64_t max_bytes = command.max_bytes == 0 ? own_limit : std::min(command.max_bytes, own_limit);
   std::vector<index::QueueEntry> chosen;
-  chosen.reserve(std::min(entries.size(), static_cast<size_t>(command.max_messages)));
+  chosen.reserve(std::min(entries.size(), pull.reads_at_once));
   uint64_t bytes = 0;
   pull.missing_before.clear();
   const bool may_stop = MayHaveToStop(command, own);
@@ -202,7 +203,12 @@ absl::StatusOr<std::vector<index::QueueEntry>> Pulls::Choose(Waiting& pull, cons
       pull.awaits_offset = chosen.empty();
       break;
     }
-    if (chosen.size() >= static_cast<size_t>(command.max_messages) || budget <= 0) break;
+    if (chosen.size() >= pull.reads_at_once || budget <= 0) break;
+    // The answer may end before this one, and the next pull would then count again what is passed over here.
+    if (chosen.size() >= static_cast<size_t>(command.max_messages) &&
+        (entry.offset != pull.next || !command.filter.MayMatch(entry.tag_hash) || ExpiredByTopic(topic, entry.store_time_ms, wall_ms))) {
+      break;
+    }
     if (!chosen.empty() && bytes + SizeOfMessage(context_, entry) > max_bytes) break;
     if (own != nullptr) own->progress.NoteGap(std::max(pull.next, queue.counters.min), entry.offset);
     pull.missing += entry.offset - std::exchange(pull.next, entry.offset + 1);
@@ -253,6 +259,10 @@ void Pulls::Finish(uint64_t id) {
   const bool may_stop = MayHaveToStop(pull.command, own);
   for (size_t i = 0; i < pull.outcome.messages.size(); ++i) {
     Delivered& delivered = pull.outcome.messages[i];
+    if (good.size() == static_cast<size_t>(pull.command.max_messages)) {
+      pull.next = delivered.offset;
+      break;
+    }
     if (absl::IsNotFound(pull.reads[i])) {  // retention was faster
       ++removed;
       continue;
@@ -315,6 +325,7 @@ void Pulls::Finish(uint64_t id) {
     // A client that times out would begin at the same offset again. These clients go on after an empty answer.
     const bool goes_on = pull.command.refuse_outside || (pull.command.archives && !pull.command.group.empty());
     if (goes_on && context_.NowMs() > pull.deadline_ms + kScanOverMs) return Answer(id);
+    if (pull.command.filter.kind() == FilterKind::kSql) pull.reads_at_once = std::clamp(2 * pull.reads_at_once, kLeastScan, std::max(kScan, pull.reads_at_once));
     return ReadSoon(id);
   }
   Park(id);

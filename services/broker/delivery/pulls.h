@@ -67,6 +67,7 @@ class Pulls {
     bool reading = false;
     bool woken = false;
     int32_t pending_reads = 0;
+    size_t reads_at_once = 0;  // grows beyond `command.max_messages` while its filter takes nothing of what is read
     PullOutcome outcome;
     std::vector<absl::Status> reads;
     std::vector<int64_t> visible_since_ms;  // wall clock: when each came into its queue

@@ -130,5 +130,124 @@ TEST_F(SqlFilterShardTest, APullPassesOverWhatDoesNotMatch) {
   EXPECT_THAT(bodies, UnorderedElementsAre("7", "107", "207"));
 }
 
+// A backlog that is only on the disk, in which one message in 500 has n = 7. Reads of the disk stand for the ways to a reader thread and back.
+class ColdSqlFilterTest : public SqlFilterShardTest {
+ protected:
+  static constexpr int kMessages = 4000;
+
+  void SetUp() override {}
+  // `message_groups` 0: the messages have none.
+  void Fill(index::TopicType type, int message_groups = 0) {
+    index::TopicDefinition& topic = world.definitions.topics["t"];
+    topic.name = "t";
+    topic.topic_id = topic.version = 900;
+    topic.type = type;
+    topic.queues = 2;
+    world.Start();
+    for (int first = 0; first < kMessages; first += 100) {
+      SendCommand command = ShardWorld::MakeSend("t", std::vector<std::string>(100, "x"), "");
+      command.type = static_cast<uint8_t>(type);
+      for (int i = 0; i < 100; ++i) {
+        const std::string body = absl::StrCat(first + i), user = WireProperties({{"n", absl::StrCat((first + i) % 500)}});
+        MessageView view{.type = command.type, .message_id = body, .user = user, .body = body};
+        if (message_groups > 0) view.group_hash = MessageGroupHash(absl::StrCat(first / 100 % message_groups));
+        command.messages[i].group_hash = view.group_hash;
+        command.messages[i].record = EncodeMessageRecord(view);
+      }
+      ASSERT_TRUE(world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(std::move(command), done); }).ok());
+    }
+    world.Stop();
+    world.options.log.cache_bytes = 1 << 10;
+    world.Start();
+    reads_before_ = world.files.Count(sim::FileOp::kRead);
+  }
+  std::vector<std::string> TakeSingly(ReceiveCommand command) {
+    command.max_messages = 1;
+    std::vector<std::string> bodies;
+    for (auto received = world.Receive("t", "g", command); received.ok(); received = world.Receive("t", "g", command)) {
+      EXPECT_EQ(received->size(), 1U);
+      bodies.push_back(ShardWorld::Body(received->front()));
+      EXPECT_TRUE(world.Ack("t", "g", received->front().receipt_handle).ok());
+    }
+    return bodies;
+  }
+  void ExpectReadsInRuns() const {
+    const int64_t reads = world.files.Count(sim::FileOp::kRead) - reads_before_;
+    EXPECT_GT(reads, 0);
+    EXPECT_LT(reads, kMessages / 16);
+  }
+  static auto AllMatches() { return UnorderedElementsAre("7", "507", "1007", "1507", "2007", "2507", "3007", "3507"); }
+
+  int64_t reads_before_ = 0;
+};
+
+TEST_F(ColdSqlFilterTest, AReceiveOfOneMessagePassesTheOthersInRuns) {
+  Fill(index::TopicType::kNormal);
+
+  EXPECT_THAT(TakeSingly(Sql("n = 7")), AllMatches());
+
+  ExpectReadsInRuns();
+  EXPECT_EQ(Lag("g"), 0);
+  EXPECT_EQ(world.counts.filtered, kMessages - 8U);
+  EXPECT_EQ(world.counts.redelivered, 0U);
+}
+
+TEST_F(ColdSqlFilterTest, APushConsumerPassesOneMessageGroupInRunsAndInOrder) {
+  Fill(index::TopicType::kFifo, 1);
+  ReceiveCommand command = Sql("n = 7");
+  command.auto_renew = true;
+
+  EXPECT_THAT(TakeSingly(command), ElementsAre("7", "507", "1007", "1507", "2007", "2507", "3007", "3507"));
+
+  ExpectReadsInRuns();
+  EXPECT_EQ(Lag("g"), 0);
+}
+
+TEST_F(ColdSqlFilterTest, SeveralMessageGroupsArePassedInRuns) {
+  Fill(index::TopicType::kFifo, 7);
+
+  EXPECT_THAT(TakeSingly(Sql("n = 7")), AllMatches());
+
+  ExpectReadsInRuns();
+  EXPECT_EQ(Lag("g"), 0);
+}
+
+TEST_F(ColdSqlFilterTest, ReceivesThatWaitTogetherGetEachMatchOnce) {
+  Fill(index::TopicType::kNormal);
+  ReceiveCommand command = Sql("n = 7");
+  command.max_messages = 1;
+  command.wait = absl::Seconds(5);
+  std::vector<std::string> bodies;
+
+  for (int i = 0; i < 12; ++i) {
+    world.shard->Receive(world.MakeReceive("t", "g", command), [&](const absl::StatusOr<std::vector<Delivered>>& received) {
+      for (const Delivered& message : received.value_or(std::vector<Delivered>())) bodies.push_back(ShardWorld::Body(message));
+    });
+  }
+  world.scheduler.RunFor(absl::Seconds(6));
+
+  EXPECT_THAT(bodies, AllMatches());
+  EXPECT_EQ(world.counts.filtered, kMessages - 8U);
+}
+
+TEST_F(ColdSqlFilterTest, APullOfOneMessagePassesTheOthersInRunsAndSkipsNoMatch) {
+  Fill(index::TopicType::kNormal);
+  std::vector<std::string> bodies;
+
+  for (int32_t queue = 0; queue < 2; ++queue) {
+    PullCommand command{.client = {.client_id = "c"}, .topic = "t", .group = "g", .queue = queue, .filter = Sql("n = 7 OR n = 9").filter};
+    command.max_messages = 1;
+    for (bool goes_on = true; goes_on;) {
+      const PullOutcome outcome = world.Ask<PullOutcome>([&](auto done) { world.shard->Pull(command, done); }).value();
+      ASSERT_LE(outcome.messages.size(), 1U);
+      for (const Delivered& message : outcome.messages) bodies.push_back(ShardWorld::Body(message));
+      goes_on = std::exchange(command.offset, outcome.next_offset) != outcome.next_offset;
+    }
+  }
+
+  EXPECT_EQ(bodies.size(), 16U);
+  ExpectReadsInRuns();
+}
+
 }  // namespace
 }  // namespace fulmar::broker
