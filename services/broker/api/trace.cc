@@ -31,10 +31,40 @@ std::optional<uint64_t> NumberOf(std::string_view name) {
 
 }  // namespace
 
-// A look-up that goes through the files, one task each.
+// Neighbouring messages have their events at about the same time. The numbers of held messages grow by 2^30 in about a second.
+static int NeighbourhoodBits(index::QueueId queue) { return queue.queue < 0 ? 30 : 8; }
+
+size_t Trace::Marks::BitOf(index::QueueId queue, uint64_t neighbourhood) {
+  const uint64_t of_queue = (uint64_t{queue.topic_id} << 32 | static_cast<uint32_t>(queue.queue)) * 0x9E3779B97F4A7C15;
+  return ((of_queue ^ (of_queue >> 32) ^ neighbourhood) * 0xD6E8FEB86659FD93 >> 32) % kBits;
+}
+
+void Trace::Marks::Add(const Id& first, uint64_t further) {
+  const int shift = NeighbourhoodBits(first.queue);
+  if (further >> shift >= kBits) return void(bits_.set());
+  const auto offset = static_cast<uint64_t>(first.offset);
+  for (uint64_t at = offset >> shift; at <= (offset + further) >> shift; ++at) bits_[BitOf(first.queue, at)] = true;
+}
+
+bool Trace::Marks::MayHave(const Id& id) const { return bits_[BitOf(id.queue, static_cast<uint64_t>(id.offset) >> NeighbourhoodBits(id.queue))]; }
+
+// Small chunks share a stretch, which keeps the marks below 0.4 % of the files.
+void Trace::AddChunk(std::vector<Stretch>& stretches, uint64_t bytes, const Marks& marks) {
+  const uint64_t end = stretches.empty() ? 0 : stretches.back().end;
+  const uint64_t begin_of_last = stretches.size() < 2 ? 0 : stretches[stretches.size() - 2].end;
+  if (stretches.empty() || end - begin_of_last >= kChunkBytes) stretches.emplace_back();
+  stretches.back().end = end + bytes;
+  stretches.back().marks.Add(marks);
+}
+
+// A look-up that goes through parts of the files, one task each.
 struct Trace::Search {
+  struct Part {
+    uint64_t file = 0, begin = 0, end = 0;
+    bool needs_marks = false;  // then it is the whole file
+  };
   std::vector<Id> ids;
-  std::vector<TraceFile> files;
+  std::vector<Part> parts;
   size_t next = 0;
   std::vector<TraceEvent> found;
   absl::AnyInvocable<void(std::vector<TraceEvent>) &&> done;
@@ -59,8 +89,8 @@ absl::Status Trace::Open() {
   for (const std::string& name : names) {
     const std::optional<uint64_t> number = NumberOf(name);
     if (!number) continue;
-    // Its times are not looked up: searches read it whatever they ask for, and it is never written again.
-    TraceFile file{.number = *number, .bytes = 0, .first_ms = 0, .last_ms = std::numeric_limits<int64_t>::max()};
+    // Its times are not looked up, and it is never written again.
+    TraceFile file{.number = *number, .bytes = 0, .first_ms = 0, .last_ms = std::numeric_limits<int64_t>::max(), .is_marked = false};
     if (const auto opened = env_.files.Open(PathOf(*number), common::OpenMode::kRead); opened.ok()) file.bytes = (*opened)->Size().value_or(0);
     files_.push_back(file);
   }
@@ -100,6 +130,7 @@ void Trace::Append(TraceKind kind, std::span<const Run> runs, std::string_view g
     writer.Varints(run.queue.topic_id, int64_t{run.queue.queue} + 1, run.first, std::max(run.attempt, 0), group_index, client_index);
     index::ByteWriter(further_).Varint(static_cast<uint64_t>(run.count - 1));
     message_count_ += static_cast<uint64_t>(run.count);
+    marks_.Add({run.queue, run.first}, static_cast<uint64_t>(run.count - 1));
   }
   event_count_ += runs.size();
   if (events_.size() + further_.size() >= kChunkBytes || names_.size() >= kMaxNames) Flush();
@@ -117,7 +148,7 @@ void Trace::WhenWritten(absl::AnyInvocable<void() &&> then) {
 
 void Trace::Seal() {
   if (event_count_ == 0) return;
-  Chunk chunk{.bytes = {}, .first_ms = first_ms_, .last_ms = last_ms_, .events = message_count_};
+  Chunk chunk{.bytes = {}, .first_ms = first_ms_, .last_ms = last_ms_, .events = message_count_, .marks = std::exchange(marks_, {})};
   std::string payload;
   payload.reserve(events_.size() + further_.size() + 1024);
   index::ByteWriter writer(payload);
@@ -195,6 +226,7 @@ void Trace::OnWritten(const Chunk& chunk, uint64_t number, absl::Status status, 
   newest.last_ms = std::max(newest.last_ms, chunk.last_ms);
   if (status.ok()) {
     newest.bytes += chunk.bytes.size();
+    AddChunk(newest.stretches, chunk.bytes.size(), chunk.marks);
     open_ = std::move(file);
   } else {
     // What lies behind the last good chunk is not known: nothing more goes into this file.
@@ -241,8 +273,17 @@ std::vector<StoredEvent> ReadEvents(index::ByteReader& in, int64_t time_ms) {
   return events;
 }
 
-// Adds what the chunks in `bytes` say of these messages.
-void CollectEvents(std::string_view bytes, const std::vector<Trace::Id>& ids, std::vector<TraceEvent>& found) {
+absl::StatusOr<std::string> ReadPartOfTrace(common::Files& files, const std::string& path, uint64_t begin, uint64_t end) {
+  FULMAR_ASSIGN_OR_RETURN(const auto file, files.Open(path, common::OpenMode::kRead));
+  std::string bytes(end - begin, '\0');
+  FULMAR_ASSIGN_OR_RETURN(const size_t read, file->PRead(begin, bytes.size(), bytes.data()));
+  bytes.resize(read);
+  return bytes;
+}
+
+}  // namespace
+
+void Trace::CollectEvents(std::string_view bytes, Search& search, std::vector<Stretch>* stretches) {
   while (bytes.size() >= kHeaderBytes && bytes.substr(0, 4) == kMagic) {
     index::ByteReader header(bytes.substr(4));
     const uint32_t checksum = header.U32();
@@ -253,17 +294,17 @@ void CollectEvents(std::string_view bytes, const std::vector<Trace::Id>& ids, st
     std::vector<std::string_view> names(in.Count(1));
     for (std::string_view& name : names) name = in.String();
     const auto name = [&](uint64_t at) { return at == 0 || at > names.size() ? std::string() : std::string(names[at - 1]); };
+    Marks marks;
     for (const StoredEvent& event : ReadEvents(in, time_ms)) {
       const uint64_t further = in.Varint();  // 0 beyond the end
-      if (std::none_of(ids.begin(), ids.end(), [&](const Trace::Id& id) { return event.Covers(id, further); })) continue;
-      if (found.size() >= Trace::kMaxEvents) return;
-      found.push_back({.kind = event.kind, .time_ms = event.time_ms, .attempt = event.attempt, .group = name(event.group), .client = name(event.client)});
+      if (stretches != nullptr) marks.Add(event.first, further);
+      if (std::ranges::none_of(search.ids, [&](const Id& id) { return event.Covers(id, further); }) || search.found.size() >= kMaxEvents) continue;
+      search.found.push_back({.kind = event.kind, .time_ms = event.time_ms, .attempt = event.attempt, .group = name(event.group), .client = name(event.client)});
     }
+    if (stretches != nullptr) AddChunk(*stretches, kHeaderBytes + payload_bytes, marks);
     bytes.remove_prefix(kHeaderBytes + payload_bytes);
   }
 }
-
-}  // namespace
 
 void Trace::Find(std::vector<Id> ids, absl::Time since, absl::AnyInvocable<void(std::vector<TraceEvent>) &&> done) {
   if (!on()) return PostBack([done = std::move(done)]() mutable { std::move(done)({}); });
@@ -274,24 +315,35 @@ void Trace::Find(std::vector<Id> ids, absl::Time since, absl::AnyInvocable<void(
     search->done = std::move(done);
     const int64_t since_ms = absl::ToUnixMillis(since);
     for (const TraceFile& file : files_) {
-      if (file.last_ms >= since_ms) search->files.push_back(file);
+      if (file.last_ms < since_ms) continue;
+      if (!file.is_marked) search->parts.push_back({.file = file.number, .end = file.bytes, .needs_marks = true});
+      uint64_t begin = 0;
+      for (const Stretch& stretch : file.stretches) {
+        if (std::ranges::any_of(search->ids, [&](const Id& id) { return stretch.marks.MayHave(id); })) search->parts.push_back({file.number, begin, stretch.end});
+        begin = stretch.end;
+      }
     }
     ReadNext(std::move(search));
   });
 }
 
 void Trace::ReadNext(std::shared_ptr<Search> search) {
-  if (search->next == search->files.size() || search->found.size() >= kMaxEvents) {
+  if (search->next == search->parts.size() || search->found.size() >= kMaxEvents) {
     std::stable_sort(search->found.begin(), search->found.end(), [](const TraceEvent& a, const TraceEvent& b) { return a.time_ms < b.time_ms; });
     return PostBack([search = std::move(search)]() mutable { std::move(search->done)(std::move(search->found)); });
   }
-  env_.background.Post([this, alive = std::weak_ptr<bool>(alive_), &files = env_.files, &shard = env_.shard,
-                        path = PathOf(search->files[search->next].number), search]() mutable {
-    absl::StatusOr<std::string> bytes = common::ReadWholeFile(files, path);
-    if (bytes.ok()) CollectEvents(*bytes, search->ids, search->found);
-    ++search->next;
-    shard.Post([this, alive, search = std::move(search)]() mutable {
-      if (!alive.expired()) ReadNext(std::move(search));
+  const Search::Part part = search->parts[search->next++];
+  env_.background.Post([this, alive = std::weak_ptr<bool>(alive_), &files = env_.files, &shard = env_.shard, part, path = PathOf(part.file), search]() mutable {
+    const absl::StatusOr<std::string> bytes = ReadPartOfTrace(files, path, part.begin, part.end);
+    std::optional<std::vector<Stretch>> stretches;
+    if (bytes.ok()) CollectEvents(*bytes, *search, part.needs_marks ? &stretches.emplace() : nullptr);
+    shard.Post([this, alive, number = part.file, stretches = std::move(stretches), search = std::move(search)]() mutable {
+      if (alive.expired()) return;
+      if (const auto file = std::ranges::find(files_, number, &TraceFile::number); stretches && file != files_.end()) {
+        file->stretches = *std::move(stretches);
+        file->is_marked = true;
+      }
+      ReadNext(std::move(search));
     });
   });
 }

@@ -1,6 +1,7 @@
 #ifndef FULMAR_BROKER_TRACE_H_
 #define FULMAR_BROKER_TRACE_H_
 
+#include <bitset>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -59,6 +60,8 @@ struct TraceEvent {
 //          | group, client: index of a name + 1 varint each, 0: none
 //
 // Queue -1 stands for a message that is held; its offset is its number there.
+// Memory has 512 bytes of marks for each stretch of a file, so a search reads only the stretches that may concern its message. The files of an
+// earlier process get their marks from the first search.
 // Owns:    the files. Borrows: Env.
 // Threads: the shard; files are read and written on env.background, one write at a time.
 class Trace {
@@ -143,17 +146,40 @@ class Trace {
   uint64_t dropped() const { return dropped_; }
 
  private:
+  // A Bloom filter of the neighbourhoods of offsets that some events concern.
+  class Marks {
+   public:
+    void Add(const Id& first, uint64_t further);
+    void Add(const Marks& other) { bits_ |= other.bits_; }
+    bool MayHave(const Id& id) const;
+
+   private:
+    static constexpr size_t kBits = 4096;
+    static size_t BitOf(index::QueueId queue, uint64_t neighbourhood);
+    std::bitset<kBits> bits_;
+  };
+  // Whole chunks of a file. It begins where the one before it ends.
+  struct Stretch {
+    uint64_t end = 0;
+    Marks marks;
+  };
   struct TraceFile {
     uint64_t number = 0;
     uint64_t bytes = 0;
     int64_t first_ms = 0, last_ms = 0;
+    bool is_marked = true;
+    std::vector<Stretch> stretches = {};
   };
   struct Chunk {
     std::string bytes;
     int64_t first_ms = 0, last_ms = 0;
     uint64_t events = 0;
+    Marks marks = {};
   };
   struct Search;
+  static void AddChunk(std::vector<Stretch>& stretches, uint64_t bytes, const Marks& marks);
+  // Adds to the search what the chunks in `bytes` say of its messages. `stretches` gets their marks, unless it is null.
+  static void CollectEvents(std::string_view bytes, Search& search, std::vector<Stretch>* stretches);
   void Append(TraceKind kind, std::span<const Run> runs, std::string_view group, std::string_view client);
   uint64_t NameIndex(std::string_view name);
   void Seal();
@@ -171,6 +197,7 @@ class Trace {
 
   // The open chunk.
   std::string events_, further_;
+  Marks marks_;
   uint64_t event_count_ = 0, message_count_ = 0;
   int64_t first_ms_ = 0, last_ms_ = 0;
   std::vector<std::string> names_;
