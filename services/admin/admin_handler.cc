@@ -417,7 +417,7 @@ void AdminHandler::ResolveTransaction(common::UnaryCall* reply, const admin::v1:
 
 void AdminHandler::FindMessages(common::UnaryCall* reply, const admin::v1::FindMessagesRequest* request, admin::v1::FindMessagesResponse* response) {
   if (absl::Status allowed = CheckSeesMessages(reply->context().caller(), *request); !allowed.ok()) return Fail(reply, allowed);
-  view_.FindMessages(*request, Answer(reply, response, [reply, request](auto found, auto* out) {
+  view_.FindMessages(*request, reply->caller_gone(), Answer(reply, response, [reply, request](auto found, auto* out) {
     HideForbidden(reply->context().caller(), *request, found);
     *out = std::move(found);
   }));

@@ -1,6 +1,7 @@
 #ifndef FULMAR_ADMIN_ADMIN_HANDLER_H_
 #define FULMAR_ADMIN_ADMIN_HANDLER_H_
 
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -44,10 +45,10 @@ class AdminView {
   virtual void DismissDeadLetters(admin::v1::DismissDeadLettersRequest /*request*/, index::Done<admin::v1::DismissDeadLettersResponse> done) {
     std::move(done)(absl::UnimplementedError("this server has no dead letters: ask a registry or a broker"));
   }
-  virtual void ForwardRetry(admin::v1::ForwardRetryRequest /*request*/, index::DoneStatus done) {
+  virtual void ForwardRetry(admin::v1::ForwardRetryRequest /*request*/, index::Done<admin::v1::ForwardRetryResponse> done) {
     std::move(done)(absl::UnimplementedError("this server has no shard: ask a broker"));
   }
-  virtual void FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) = 0;
+  virtual void FindMessages(admin::v1::FindMessagesRequest request, std::stop_token caller_gone, index::Done<admin::v1::FindMessagesResponse> done) = 0;
   virtual void TraceMessage(admin::v1::TraceMessageRequest request, index::Done<admin::v1::TraceMessageResponse> done) = 0;
   // What this process knows without asking others: its shard, its services.
   virtual void ClusterStatus(index::Done<admin::v1::GetClusterStatusResponse> done) = 0;
@@ -125,6 +126,8 @@ class AdminHandler final : public common::RpcService {
   void Redrive(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
   // Learns from a preview where the letters go, and sends only those for which the caller has the right.
   void RedriveAsAllowed(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
+  // For a caller who may not send to every topic. The preview shows which ones the batch needs.
+  void RedriveAfterPreview(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
   void Retry(AdminView::Retrying how, common::UnaryCall* reply, const admin::v1::RetryDeadLettersRequest* request, admin::v1::RetryDeadLettersResponse* response);
   // Refuses a change that would let new messages overtake a backlog, unless it is forced.
   void ChangeInOrder(common::UnaryCall* reply, const admin::v1::UpdateTopicRequest& request, const index::TopicDefinition& now,

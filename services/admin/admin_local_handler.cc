@@ -153,21 +153,23 @@ void LocalAdminView::ResolveTransaction(admin::v1::ResolveTransactionRequest req
   shard_.ResolveTransaction(request.id(), *resolution, std::move(done));
 }
 
-void LocalAdminView::FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) {
+void LocalAdminView::FindMessages(admin::v1::FindMessagesRequest request, std::stop_token caller_gone, index::Done<admin::v1::FindMessagesResponse> done) {
   absl::StatusOr<broker::FindCommand> command = FindFrom(request);
   if (!command.ok()) return std::move(done)(command.status());
+  command->caller_gone = std::move(caller_gone);
   Search(std::move(request), *std::move(command), std::move(done));
 }
 
 void LocalAdminView::Search(admin::v1::FindMessagesRequest request, broker::FindCommand command, index::Done<admin::v1::FindMessagesResponse> done) {
   const bool by_key = !command.key.empty() && !command.delayed;
+  if (by_key) command = WindowOfKey(std::move(command), request.page(), shard_name_);
   auto answer = [&shard = shard_, name = shard_name_, by_key, request = std::move(request), done = std::move(done)](absl::StatusOr<broker::FindOutcome> outcome) mutable {
     if (!outcome.ok()) return std::move(done)(outcome.status());
     admin::v1::FindMessagesResponse found = ToProto(name, *outcome, BodyBytesOf(request));
     AddLetterStates(shard, by_key ? PageOfKey(request, std::move(found)) : std::move(found), std::move(done));
   };
   if (!command.message_id.empty()) return FindByEitherId(std::move(command), std::move(answer));
-  shard_.FindMessages(by_key ? WindowOfKey(std::move(command)) : std::move(command), std::move(answer));
+  shard_.FindMessages(std::move(command), std::move(answer));
 }
 
 void LocalAdminView::FindByEitherId(broker::FindCommand command, index::Done<broker::FindOutcome> done) {

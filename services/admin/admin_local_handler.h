@@ -52,8 +52,8 @@ class LocalAdminView : public AdminView {
   void ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) override;
   void RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request, index::Done<admin::v1::RetryDeadLettersResponse> done) override;
   void DismissDeadLetters(admin::v1::DismissDeadLettersRequest request, index::Done<admin::v1::DismissDeadLettersResponse> done) override;
-  void ForwardRetry(admin::v1::ForwardRetryRequest request, index::DoneStatus done) override;
-  void FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) override;
+  void ForwardRetry(admin::v1::ForwardRetryRequest request, index::Done<admin::v1::ForwardRetryResponse> done) override;
+  void FindMessages(admin::v1::FindMessagesRequest request, std::stop_token caller_gone, index::Done<admin::v1::FindMessagesResponse> done) override;
   void TraceMessage(admin::v1::TraceMessageRequest request, index::Done<admin::v1::TraceMessageResponse> done) override;
   void ClusterStatus(index::Done<admin::v1::GetClusterStatusResponse> done) override;
   void ListReplicas(admin::v1::ListReplicasRequest request, index::Done<admin::v1::ListReplicasResponse> done) override { replicas_.List(request, std::move(done)); }

@@ -126,11 +126,13 @@ absl::StatusOr<std::set<std::string>> RemoteAdminView::ServingShardsOf(const std
 }
 
 template <class Response, class Request, class Merge, class Done>
-void RemoteAdminView::AskShardsOf(const std::string& topic, const char* method, const Request& request, absl::Duration timeout, Merge merge, Done done) {
+void RemoteAdminView::AskShardsOf(const std::string& topic, const char* method, const Request& request, absl::Duration timeout, Merge merge, Done done,
+                                  const std::stop_token& caller_gone) {
   const absl::StatusOr<std::set<std::string>> shards = ServingShardsOf(topic);
   if (!shards.ok()) return std::move(done)(shards.status());
   leaders_.AskAll<Response>(*shards, method, request, timeout,
-                            [merge = std::move(merge), done = std::move(done)](ShardAnswers<Response> answers) mutable { std::move(done)(merge(answers)); });
+                            [merge = std::move(merge), done = std::move(done)](ShardAnswers<Response> answers) mutable { std::move(done)(merge(answers)); },
+                            caller_gone);
 }
 
 // Of each group, over all shards.
@@ -240,14 +242,14 @@ void RemoteAdminView::ResumeRetention(index::DoneStatus done) {
   AskShardsOf<Response>({}, "ResumeRetention", admin::v1::ResumeRetentionRequest(), timeout_, merge, std::move(done));
 }
 
-void RemoteAdminView::FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) {
+void RemoteAdminView::FindMessages(admin::v1::FindMessagesRequest request, std::stop_token caller_gone, index::Done<admin::v1::FindMessagesResponse> done) {
   using Response = admin::v1::FindMessagesResponse;
   auto merge = [request, missing = MissingShards(table_, request.topic())](const ShardAnswers<Response>& answers) -> absl::StatusOr<Response> {
     absl::StatusOr<Response> found = MergePages(request, answers);
     if (!missing.empty() && found.ok() && found->messages().empty()) return NotAllSearched(missing);
     return NameMissing(missing, std::move(found));
   };
-  AskShardsOf<Response>(request.topic(), "FindMessages", request, kLookupTimeout, std::move(merge), std::move(done));
+  AskShardsOf<Response>(request.topic(), "FindMessages", request, kLookupTimeout, std::move(merge), std::move(done), caller_gone);
 }
 
 void RemoteAdminView::TraceMessage(admin::v1::TraceMessageRequest request, index::Done<admin::v1::TraceMessageResponse> done) {

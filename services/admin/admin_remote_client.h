@@ -35,7 +35,7 @@ class RemoteAdminView : public AdminView {
   void ResolveTransaction(admin::v1::ResolveTransactionRequest request, index::DoneStatus done) override;
   void RetryDeadLetters(Retrying how, admin::v1::RetryDeadLettersRequest request, index::Done<admin::v1::RetryDeadLettersResponse> done) override;
   void DismissDeadLetters(admin::v1::DismissDeadLettersRequest request, index::Done<admin::v1::DismissDeadLettersResponse> done) override;
-  void FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) override;
+  void FindMessages(admin::v1::FindMessagesRequest request, std::stop_token caller_gone, index::Done<admin::v1::FindMessagesResponse> done) override;
   void TraceMessage(admin::v1::TraceMessageRequest request, index::Done<admin::v1::TraceMessageResponse> done) override;
   void ClusterStatus(index::Done<admin::v1::GetClusterStatusResponse> done) override;
   void ListReplicas(admin::v1::ListReplicasRequest request, index::Done<admin::v1::ListReplicasResponse> done) override;
@@ -48,7 +48,8 @@ class RemoteAdminView : public AdminView {
   absl::StatusOr<std::set<std::string>> ServingShardsOf(const std::string& topic) const;
   // Asks these shards, and answers with `merge(answers)`.
   template <class Response, class Request, class Merge, class Done>
-  void AskShardsOf(const std::string& topic, const char* method, const Request& request, absl::Duration timeout, Merge merge, Done done);
+  void AskShardsOf(const std::string& topic, const char* method, const Request& request, absl::Duration timeout, Merge merge, Done done,
+                   const std::stop_token& caller_gone = {});
   template <class Response, class Request>
   void AskLeaderOf(const std::string& shard, const Request& request, const char* method, index::DoneStatus done);
 

@@ -21,7 +21,7 @@ class ShardlessAdminView final : public AdminView {
   void DescribeTopic(std::string, index::Done<admin::v1::DescribeTopicResponse> done) override { std::move(done)(Elsewhere()); }
   void DescribeGroup(std::string, index::Done<admin::v1::DescribeGroupResponse> done) override { std::move(done)(Elsewhere()); }
   void ResetGroupOffset(admin::v1::ResetGroupOffsetRequest, index::Done<admin::v1::ResetGroupOffsetResponse> done) override { std::move(done)(Elsewhere()); }
-  void FindMessages(admin::v1::FindMessagesRequest, index::Done<admin::v1::FindMessagesResponse> done) override { std::move(done)(Elsewhere()); }
+  void FindMessages(admin::v1::FindMessagesRequest, std::stop_token, index::Done<admin::v1::FindMessagesResponse> done) override { std::move(done)(Elsewhere()); }
   void TraceMessage(admin::v1::TraceMessageRequest, index::Done<admin::v1::TraceMessageResponse> done) override { std::move(done)(Elsewhere()); }
   void ListTransactions(admin::v1::ListTransactionsRequest, index::Done<admin::v1::ListTransactionsResponse> done) override { std::move(done)(Elsewhere()); }
   void ResolveTransaction(admin::v1::ResolveTransactionRequest, index::DoneStatus done) override { std::move(done)(Elsewhere()); }

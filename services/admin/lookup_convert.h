@@ -35,7 +35,8 @@ admin::v1::FindMessagesResponse Merge(const admin::v1::FindMessagesRequest& requ
 
 // A shard finds the messages of a key in the order of its log, and cannot go on from one of them. So a page is cut out of a window: as many messages
 // as a shard gives at once, from the millisecond on in which the page before has ended.
-broker::FindCommand WindowOfKey(broker::FindCommand command);
+// A window that takes more than a page's work ends at a position of the log. Once all messages above it are shown, the pages go on below it.
+broker::FindCommand WindowOfKey(broker::FindCommand command, const std::string& page, const std::string& shard);
 admin::v1::FindMessagesResponse PageOfKey(const admin::v1::FindMessagesRequest& request, admin::v1::FindMessagesResponse window);
 
 }  // namespace fulmar::admin

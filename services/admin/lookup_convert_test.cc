@@ -137,7 +137,7 @@ TEST(LookupConvertTest, PagesOfAKeyMeetEveryMessageOnceThoughWindowsEndInsideAMi
     do {
       std::vector<FindMessagesResponse> answers;
       for (const std::string shard : {"a", "b"}) {
-        const broker::FindCommand command = WindowOfKey(FindFrom(request).value());
+        const broker::FindCommand command = WindowOfKey(FindFrom(request).value(), request.page(), shard);
         broker::FindOutcome window;
         for (int number = 59; number >= 0 && !window.more; --number) {
           if (absl::FromUnixMillis(number / 5) >= command.to) continue;
@@ -156,6 +156,69 @@ TEST(LookupConvertTest, PagesOfAKeyMeetEveryMessageOnceThoughWindowsEndInsideAMi
     std::sort(seen.begin(), seen.end());
     EXPECT_EQ(std::unique(seen.begin(), seen.end()) - seen.begin(), 120) << page_size;
   }
+}
+
+// Goal: pages by key lose nothing when windows end by their work. Method: the log of each shard has 200 messages of the key, whose times are in no
+// order, as if they had been delayed. Every ninth matches. A window ends after 15 to 30 positions, unless its part has an end.
+TEST(LookupConvertTest, PagesOfAKeyMeetEveryMatchOnceThoughWindowsEndByTheirWork) {
+  SCOPED_TRACE(absl::StrCat("FULMAR_SEED=", sim::TestSeed()));
+  std::mt19937_64 random(sim::TestSeed());
+  for (const int page_size : {1, 2, 50}) {
+    FindMessagesRequest request;
+    request.set_key("k");
+    request.set_max_messages(page_size);
+    std::vector<std::string> seen;
+    int pages = 0;
+    do {
+      std::vector<FindMessagesResponse> answers;
+      for (const auto& [shard, top] : {std::pair<std::string, int64_t>{"a", 200}, {"b", 10}, {"c", 100}}) {
+        const broker::FindCommand command = WindowOfKey(FindFrom(request).value(), request.page(), shard);
+        const int64_t below = std::min(command.part->below.value, top + 1);
+        const int64_t from = command.part->from.value > 0 ? command.part->from.value : below - 15 - static_cast<int64_t>(random() % 16);
+        broker::FindOutcome window;
+        for (int64_t position = below - 1; position >= std::max<int64_t>(from, 1); --position) {
+          const int64_t time_ms = position * 37 % 101;
+          if (position % 9 == 0 && absl::FromUnixMillis(time_ms) < command.to) window.messages.push_back(Found(absl::StrCat(shard, position), time_ms, 0, position));
+        }
+        if (from > 1) window.rest_below = LogPosition{from};
+        answers.push_back(PageOfKey(request, ToProto(shard, window, 0)));
+      }
+      const FindMessagesResponse page = Merge(request, std::move(answers));
+      for (const std::string& id : Ids(page)) seen.push_back(id);
+      ASSERT_EQ(page.more(), !page.next_page().empty());
+      ASSERT_LT(++pages, 100);
+      request.set_page(page.next_page());
+    } while (!request.page().empty());
+
+    EXPECT_EQ(seen.size(), 22U + 1 + 11) << page_size;
+    std::ranges::sort(seen);
+    EXPECT_EQ(std::ranges::adjacent_find(seen), seen.end()) << page_size;
+  }
+}
+
+broker::FoundMessage Timer(const std::string& id, int64_t number) {
+  broker::FoundMessage timer = Found(id, 1, 0, 0);
+  timer.stage = broker::MessageStage::kTimer;
+  timer.due_ms = 5000;
+  timer.held = number;
+  return timer;
+}
+
+TEST(LookupConvertTest, APageOfDelayedMessagesMayEndAmongThoseThatAreDueTogether) {
+  FindMessagesRequest request;
+  request.set_max_messages(3);
+  const auto merge = [&request](int64_t number_on_b) {
+    return Merge(request, {ToProto("a", {.messages = {Timer("a7", 7), Timer("a8", 8)}}, 0), ToProto("b", {.messages = {Timer("b", number_on_b), Timer("b9", 9)}}, 0)},
+                 ListOrder::kNextDueFirst);
+  };
+
+  const FindMessagesResponse page = merge(3), with_older_shard = merge(0);
+
+  EXPECT_THAT(Ids(page), ElementsAre("a7", "a8", "b"));
+  request.set_page(page.next_page());
+  EXPECT_EQ(FindFrom(request).value().after, (broker::FindPlace{5000, "b", 0, 3}));
+  EXPECT_TRUE(with_older_shard.more());
+  EXPECT_EQ(with_older_shard.next_page(), "");
 }
 
 }  // namespace

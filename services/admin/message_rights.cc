@@ -121,7 +121,9 @@ void HideForbidden(const security::Caller& caller, const v1::FindMessagesRequest
   const bool may_hide = request.topic().empty()
                             ? !caller.rights()->MaySub("*")
                             : !request.key().empty() && HasCopies(request.topic()) && MayHideCopies(caller);
-  if (may_hide) found.clear_next_page();
+  if (!may_hide) return;
+  found.clear_next_page();
+  found.clear_looked_at();
 }
 
 void BlankIfDenied(const security::Caller& caller, v1::StoredMessage& letter) {

@@ -155,7 +155,7 @@ void ProtocolAdminHandler::ResetGroupOffset(common::UnaryCall* call, const pb::R
 void ProtocolAdminHandler::QueryMessage(common::UnaryCall* call, const pb::ListMessageRequest* request, pb::ListMessageResponse* response) {
   absl::StatusOr<admin::v1::FindMessagesRequest> find = FindFrom(*request);
   if (!find.ok()) return Finish(call, find.status(), response);
-  view_.FindMessages(*std::move(find), AnswerProtocol(call, response, [](admin::v1::FindMessagesResponse& found, auto& out) {
+  view_.FindMessages(*std::move(find), call->caller_gone(), AnswerProtocol(call, response, [](admin::v1::FindMessagesResponse& found, auto& out) {
     for (admin::v1::StoredMessage& stored : *found.mutable_messages()) *out.add_messages() = std::move(*stored.mutable_message());
     out.set_scroll_id(found.next_page());
   }));

@@ -37,7 +37,7 @@ class FakeView final : public AdminView {
   }
   void ListTransactions(admin::v1::ListTransactionsRequest, index::Done<admin::v1::ListTransactionsResponse> done) override { std::move(done)(error); }
   void ResolveTransaction(admin::v1::ResolveTransactionRequest, index::DoneStatus done) override { std::move(done)(error); }
-  void FindMessages(admin::v1::FindMessagesRequest request, index::Done<admin::v1::FindMessagesResponse> done) override {
+  void FindMessages(admin::v1::FindMessagesRequest request, std::stop_token, index::Done<admin::v1::FindMessagesResponse> done) override {
     find = std::move(request);
     if (!error.ok()) return std::move(done)(error);
     std::move(done)(found);

@@ -3,9 +3,11 @@
 
 #include <cstddef>
 #include <functional>
+#include <list>
 #include <memory>
 #include <optional>
 #include <set>
+#include <stop_token>
 #include <string>
 #include <utility>
 #include <vector>
@@ -66,13 +68,15 @@ class ShardLeaders {
   }
 
   // `request_for(shard)` gives each shard's request. `done` runs once, when the last has answered or timed out.
+  // `caller_gone` cancels the calls.
   template <class Response, class RequestFor>
   void AskEach(const std::set<std::string>& shards, const char* method, RequestFor request_for, absl::Duration timeout,
-               absl::AnyInvocable<void(ShardAnswers<Response>) &&> done) {
+               absl::AnyInvocable<void(ShardAnswers<Response>) &&> done, const std::stop_token& caller_gone = {}) {
     // The last owner ends the round. Each call writes only its own answer.
     struct Round {
       ShardAnswers<Response> answers;
       absl::AnyInvocable<void(ShardAnswers<Response>) &&> done;
+      std::list<std::stop_callback<std::function<void()>>> cancellations;
       ~Round() { std::move(done)(std::move(answers)); }
     };
     const auto round = std::make_shared<Round>();
@@ -94,15 +98,18 @@ class ShardLeaders {
           answer.response = common::FromGrpc(status, call);
         round.reset();
       };
-      ClientOf(answer.endpoint).template Unary<Response>(method, request_for(shard), timeout, std::move(take));
+      const auto call =
+          ClientOf(answer.endpoint).template Unary<Response>(method, request_for(shard), timeout, std::move(take));
+      if (caller_gone.stop_possible()) round->cancellations.emplace_back(caller_gone, [call] { call->TryCancel(); });
     }
   }
 
   template <class Response, class Request>
   void AskAll(const std::set<std::string>& shards, const char* method, const Request& request, absl::Duration timeout,
-              absl::AnyInvocable<void(ShardAnswers<Response>) &&> done) {
+              absl::AnyInvocable<void(ShardAnswers<Response>) &&> done, const std::stop_token& caller_gone = {}) {
     AskEach<Response>(
-        shards, method, [&request](const std::string&) -> const Request& { return request; }, timeout, std::move(done));
+        shards, method, [&request](const std::string&) -> const Request& { return request; }, timeout, std::move(done),
+        caller_gone);
   }
 
   // Errors name the shard.

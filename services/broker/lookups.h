@@ -3,78 +3,52 @@
 
 #include <cstdint>
 #include <memory>
-#include <optional>
-#include <utility>
 #include <vector>
 
 #include "absl/container/btree_map.h"
 #include "services/broker/api/found_message.h"
 #include "services/broker/base/shard_context.h"
-#include "services/broker/state/held_messages.h"
-#include "services/index/rows/key_index.h"
 
 namespace fulmar::broker {
 
-// Finds messages by id, key and time, for people. Never on the path of messages: the index is read in slices on the reader threads, records come
-// one after the other, and only a few look-ups run at once.
+// Finds messages by id, key and time, for people. Only a few look-ups run at once.
+//
+//   a reader thread takes a slice of candidates from the index ──► their records are read in runs ──► the shard tests each run in one step
+//
+// A search ends after the run during which its caller has gone. A page of a list also ends when it has done its share of work.
 // Threads: the shard; slices of the index are read on env.reader and touch nothing but the store.
 class Lookups {
  public:
   explicit Lookups(ShardContext& context) : context_(context) {}
   static constexpr size_t kMaxRunning = 16;
   static constexpr int32_t kMaxMessages = 1000;
+  // The work of one page. Each limit is worth a few tenths of a second on a local disk, so that a page fits every usual time-out.
+  static constexpr int64_t kEntriesPerPage = 500'000, kTimersPerPage = 50'000, kRecordsPerPage = 100'000;
+  static constexpr uint64_t kBytesPerPage = 64 << 20;
+  // Object storage and a busy disk can take a hundred times as long for the same work.
+  static constexpr absl::Duration kLongestPage = absl::Seconds(1);
 
-  // Errors: TopicNotFound, BadRequest (neither topic, id nor key), TooManyRequests (kMaxRunning), InternalServerError (damage). Nothing found is an
-  // empty answer.
+  // Errors: TopicNotFound, BadRequest (neither topic, id nor key), TooManyRequests (kMaxRunning), InternalServerError (the index is damaged, or the
+  // storage does not answer), Cancelled (FindCommand::caller_gone). Nothing found is an empty answer. Damaged records are left out.
   void Find(FindCommand command, Done<FindOutcome> done);
   // Errors: TopicNotFound, TooManyRequests, PreconditionFailed (no trace is kept).
   void TraceOf(const FoundMessage& message, Done<std::vector<TraceEvent>> done);
   void EndAll(const absl::Status& why);
 
  private:
-  struct Candidate {
-    index::QueueId queue;  // of a list by time
-    index::QueueEntry entry;
-    index::KeyIndex::Hit hit;  // of the others
-  };
-  struct Slice {
-    std::vector<Candidate> candidates;
-    bool finished = false;
-    int64_t looked = 0;
-    std::optional<FindPlace> reached;  // of a list by time: everything up to here was looked at
-    LogPosition below;                 // of the others: where the next slice goes on
-  };
-  struct Search {
-    FindCommand command;
-    Done<FindOutcome> done;
-    uint32_t topic_id = 0;       // 0: all topics
-    bool by_time = false;
-    std::vector<std::pair<index::QueueId, index::QueueCounters>> queues;
-    index::KeyIndex::Query query;
-    bool near_its_time = false;  // the first pass: only blocks of about the time in the message id
-    Slice slice;
-    size_t next = 0;             // of the slice's candidates
-    int64_t looked = 0;
-    uint64_t bytes = 0;
-    uint64_t scanned = 0, scanned_bytes = 0;  // bodies that were searched for a text
-    HeldDue timer;                            // the last delayed message that was looked at
-    FindOutcome outcome;
-    std::vector<int64_t> held;   // ids of held messages that were met: their records may lie in the log more than once
-  };
+  struct Search;
 
-  static absl::StatusOr<Slice> ListByTime(const index::KvStore& kv, const Search& search, const std::string& shard);
-  static absl::StatusOr<Slice> FindByHash(const index::KvStore& kv, const Search& search);
-  Slice ListDelayed(Search& search, const std::vector<HeldDue>& timers);
   Search* Get(uint64_t id);
-  void ReadSlice(uint64_t id);
-  void OnSlice(uint64_t id, absl::StatusOr<Slice> slice);
-  // The next candidate, the next slice, or the end.
-  void Next(uint64_t id);
-  void ReadHit(uint64_t id, index::KeyIndex::Hit hit);
-  void OnHeldBody(uint64_t id, FoundMessage found);
-  // In the end of each candidate.
-  void Take(uint64_t id, FoundMessage found);
-  void Finish(uint64_t id, absl::Status status, bool more);
+  // Goes on with the next run or the next slice, or ends the search.
+  void Next(Search& search);
+  void ReadSlice(Search& search);
+  // Returns how many of the slice's next candidates one step can read and test.
+  size_t SizeOfRun(Search& search);
+  void ReadEntries(Search& search);
+  void ReadHits(Search& search);
+  void TestRun(Search& search);
+  void Take(Search& search, FoundMessage found);
+  void Finish(Search& search, const absl::Status& status);
 
   ShardContext& context_;
   uint64_t last_ = 0;

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <functional>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -352,6 +353,167 @@ TEST_F(LookupsTest, AStopAnswersWhoStillLooks) {
 }
 
 // ---- traces
+
+// Thousands of messages that are only on the disk. Their ids are their numbers, and all have the key "k".
+class LongSearchTest : public LookupsTest {
+ protected:
+  void Store(int messages, size_t body_bytes, const std::string& topic = "t", absl::Duration delay = absl::ZeroDuration()) {
+    const int64_t due_ms = absl::ToUnixMillis(world.clock.Now() + delay);
+    for (int first = 0; first < messages; first += 100) {
+      SendCommand batch = Make("", {});
+      batch.messages.clear();
+      batch.topic = topic;
+      if (topic != "t") batch.type = 3;
+      for (int i = first; i < std::min(first + 100, messages); ++i) {
+        batch.messages.push_back(std::move(Make(absl::StrCat(i), {"k"}, absl::StrCat(std::string(body_bytes, '.'), "<", i, ">")).messages[0]));
+        if (topic != "t") batch.messages.back().delivery_ms = due_ms;
+      }
+      ASSERT_TRUE(SendCommandOf(std::move(batch)).ok());
+    }
+  }
+  void Restart() {
+    world.Stop();
+    world.options.log.cache_bytes = 64 << 10;
+    world.Start();
+  }
+  // Each read of the log takes so long from now on.
+  void SlowDown(absl::Duration read) {
+    world.files.SetLatencyHook([this, read](sim::FileOp op, const std::string&, uint64_t) {
+      if (op == sim::FileOp::kRead) world.clock.Advance(read);
+    });
+  }
+  int64_t reads() const { return world.files.Count(sim::FileOp::kRead); }
+  std::vector<std::string> AllPages(FindCommand command) {
+    std::vector<std::string> ids;
+    for (pages = 1;; ++pages) {
+      const auto page = Find(command);
+      for (const std::string& id : Ids(page)) ids.push_back(id);
+      if (!page.ok() || (!page->more && !page->rest_below)) return ids;
+      if (page->rest_below) command.part = PartOfLog{.below = *page->rest_below};
+      command.after = page->reached;
+    }
+  }
+  int pages = 0;
+};
+
+TEST_F(LongSearchTest, RecordsAreReadInRunsByTimeInBothDirectionsAndByKey) {
+  world.Start();
+  Store(5000, 100);
+  Restart();
+
+  for (const FindCommand& command : {FindCommand{.body_contains = "<2500>"}, FindCommand{.body_contains = "<2500>", .newest_first = true},
+                                     FindCommand{.key = "k", .body_contains = "<2500>"}}) {
+    const int64_t before = reads();
+    const auto found = Find(command);
+
+    EXPECT_THAT(Ids(found), ElementsAre("2500"));
+    EXPECT_EQ(found->looked_at, 5000);
+    EXPECT_GT(reads(), before);
+    EXPECT_LT(reads() - before, 5000 / 20);
+  }
+}
+
+TEST_F(LongSearchTest, APageEndsByItsBytesAndTheNextOneGoesOn) {
+  world.Start();
+  Store(2500, 30'000);
+
+  EXPECT_THAT(AllPages({.body_contains = "<2499>"}), ElementsAre("2499"));
+  EXPECT_EQ(pages, 2);
+  EXPECT_THAT(AllPages({.key = "k", .body_contains = "<0>", .part = PartOfLog()}), ElementsAre("0"));
+  EXPECT_EQ(pages, 2);
+}
+
+TEST_F(LongSearchTest, OnSlowStoragePagesAreShortAndMeetEveryMessageOnce) {
+  world.Start();
+  Store(3000, 100);
+  Restart();
+  SlowDown(absl::Milliseconds(150));
+
+  for (const FindCommand& command : {FindCommand{.max_messages = 1000, .body_contains = "7>"},
+                                     FindCommand{.key = "k", .max_messages = 1000, .body_contains = "7>", .part = PartOfLog()}}) {
+    std::vector<std::string> ids = AllPages(command);
+
+    std::ranges::sort(ids);
+    EXPECT_EQ(ids.size(), 300U);
+    EXPECT_EQ(std::ranges::adjacent_find(ids), ids.end());
+    if (!command.key.empty()) {
+      EXPECT_GT(pages, 1);
+    }
+  }
+}
+
+TEST_F(LongSearchTest, ASearchEndsWithItsCaller) {
+  world.Start();
+  Store(5000, 1000);
+  Restart();
+  std::stop_source caller;
+  uint64_t read_bytes = 0;
+  world.files.SetLatencyHook([&](sim::FileOp op, const std::string&, uint64_t bytes) {
+    if (op != sim::FileOp::kRead) return;
+    read_bytes += bytes;
+    caller.request_stop();
+  });
+
+  const auto found = Find({.body_contains = "nowhere", .caller_gone = caller.get_token()});
+
+  world.files.SetLatencyHook(nullptr);
+  EXPECT_TRUE(absl::IsCancelled(found.status())) << found.status();
+  EXPECT_LT(read_bytes, 100'000U);
+}
+
+TEST_F(LongSearchTest, StorageThatDoesNotAnswerIsNotTakenForAnEmptyResult) {
+  world.Start();
+  Store(2000, 100);
+  Restart();
+  for (int nth = 1; nth <= 2; ++nth) world.files.FailNth(sim::FileOp::kRead, nth, "", ENOMEM);  // the run, and then its first record
+
+  const auto found = Find({.body_contains = "<0>"});
+
+  EXPECT_THAT(found.status().message(), testing::HasSubstr("cannot be read now"));
+}
+
+TEST_F(LongSearchTest, PagesMeetEveryDelayedMessageOfATopicOnceThoughAllAreDueTogether) {
+  index::TopicDefinition& other = world.definitions.topics["other"] = world.definitions.topics["later"];
+  other.name = "other";
+  other.topic_id = other.version = 901;
+  world.Start();
+  Store(3000, 1, "other", absl::Hours(1));
+  Store(250, 1, "later", absl::Hours(2));
+
+  std::vector<std::string> ids = AllPages({.topic = "later", .max_messages = 100, .delayed = true});
+
+  std::ranges::sort(ids);
+  EXPECT_EQ(ids.size(), 250U);
+  EXPECT_EQ(std::ranges::adjacent_find(ids), ids.end());
+  EXPECT_EQ(pages, 3);
+}
+
+TEST_F(LookupsTest, ATraceReadsOnlyTheStretchesThatConcernItsMessage) {
+  world.Start();
+  Send("first");
+  for (int i = 0; i < 4000; ++i) {
+    SendCommand command = ShardWorld::MakeSend("t", std::vector<std::string>(16, "x"), "");
+    command.client.client_id = absl::StrCat(std::string(700, 'c'), i);  // names fill the trace
+    ASSERT_TRUE(SendCommandOf(std::move(command)).ok());
+    if (i % 50 == 0) world.scheduler.RunFor(absl::Seconds(1));
+  }
+  ASSERT_TRUE(world.Receive("t", "g").ok());
+  const auto bytes_of_trace = [this] {
+    uint64_t read = 0;
+    world.files.SetLatencyHook([&read](sim::FileOp op, const std::string& path, uint64_t bytes) {
+      if (op == sim::FileOp::kRead && path.ends_with(".trace")) read += bytes;
+    });
+    EXPECT_THAT(Kinds(TraceOf("first")), testing::Contains(TraceKind::kStored));
+    world.files.SetLatencyHook(nullptr);
+    return read;
+  };
+
+  EXPECT_LT(bytes_of_trace(), TraceBytes() / 4);
+  world.Stop();
+  world.Start();
+  EXPECT_EQ(bytes_of_trace(), TraceBytes());
+  EXPECT_LT(bytes_of_trace(), TraceBytes() / 4);
+}
 
 TEST_F(LookupsTest, ATraceTellsWhoSentReceivedAndAcknowledged) {
   world.Start();

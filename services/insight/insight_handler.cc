@@ -452,8 +452,9 @@ void InsightHandler::AnswerFromReports(Call* call, v1::ShardQuestion question, M
     fill(*reports);
     call->Finish(grpc::Status::OK);
   };
-  env_.executor.Post(
-      [this, question = std::move(question), finish] { env_.shards.Ask(question, OnExecutor<Reports>(finish)); });
+  env_.executor.Post([this, call, question = std::move(question), finish] {
+    env_.shards.AskFor(call->caller_gone(), question, OnExecutor<Reports>(finish));
+  });
 }
 
 void InsightHandler::FinishWithRefusals(Call* call, std::vector<v1::GroupFigures*> groups) {

@@ -163,22 +163,23 @@ void LocalReports::LookAtTransactions() {
   });
 }
 
-void LocalReports::Ask(const v1::ShardQuestion& question, index::Done<Reports> done) {
-  Answer(question, [this, done = std::move(done)](absl::StatusOr<v1::ShardReport> report) mutable {
-    ReportCollector collector;
-    collector.Take(options_.shard, std::move(report));
-    std::move(done)(std::move(collector).Finish());
-  });
+void LocalReports::AskFor(std::stop_token caller_gone, const v1::ShardQuestion& question, index::Done<Reports> done) {
+  Answer(question, std::move(caller_gone),
+         [this, done = std::move(done)](absl::StatusOr<v1::ShardReport> report) mutable {
+           ReportCollector collector;
+           collector.Take(options_.shard, std::move(report));
+           std::move(done)(std::move(collector).Finish());
+         });
 }
 
 void LocalReports::Report(common::UnaryCall* call, const v1::ShardQuestion* question, v1::ShardReport* report) {
-  Answer(*question, [call, report](absl::StatusOr<v1::ShardReport> answer) {
+  Answer(*question, call->caller_gone(), [call, report](absl::StatusOr<v1::ShardReport> answer) {
     if (answer.ok()) report->Swap(&*answer);
     call->Finish(ToGrpc(answer.status()));
   });
 }
 
-void LocalReports::Answer(const v1::ShardQuestion& question, Done done) {
+void LocalReports::Answer(const v1::ShardQuestion& question, std::stop_token caller_gone, Done done) {
   switch (question.about_case()) {
     case v1::ShardQuestion::kEverything:
       if (!question.everything()) return std::move(done)(absl::InvalidArgumentError("the question asks for nothing"));
@@ -192,7 +193,7 @@ void LocalReports::Answer(const v1::ShardQuestion& question, Done done) {
     case v1::ShardQuestion::kReset:
       return AboutReset(question.reset(), std::move(done));
     case v1::ShardQuestion::kMessages:
-      return AboutMessages(question.messages(), std::move(done));
+      return AboutMessages(question.messages(), std::move(caller_gone), std::move(done));
     case v1::ShardQuestion::kTraces:
       return env_.view.TraceMessage(question.traces(), Into(&v1::ShardReport::mutable_traces, std::move(done)));
     case v1::ShardQuestion::kTransactions:
@@ -317,12 +318,13 @@ void LocalReports::AboutClients(const v1::ListClientsRequest& request, Done done
   env_.shard.ListHoldings(request.group(), std::move(merge));
 }
 
-void LocalReports::AboutMessages(const v1::SearchMessagesRequest& request, Done done) {
+void LocalReports::AboutMessages(const v1::SearchMessagesRequest& request, std::stop_token caller_gone, Done done) {
   absl::StatusOr<broker::FindCommand> command = admin::FindFrom(request.find());
   if (!command.ok()) return std::move(done)(command.status());
   command->body_contains = request.body_contains();
   command->newest_first = request.newest_first();
   command->delayed = request.delayed();
+  command->caller_gone = std::move(caller_gone);
   env_.view.Search(request.find(), *std::move(command), Into(&v1::ShardReport::mutable_messages, std::move(done)));
 }
 
@@ -374,6 +376,7 @@ void LocalReports::AddRows(const Snapshot& snapshot, v1::ShardReport& report) co
     out.set_dead_letters(group.dead_letters);
     out.set_waiting_dead_letters(group.waiting_dead_letters);
     out.mutable_differences()->Add(group.differences.begin(), group.differences.end());
+    for (const std::string& id : group.duplicate_ids) out.add_duplicate_ids(admin::ClientText(id));
     out.mutable_untracked_topics()->Add(group.untracked_topics.begin(), group.untracked_topics.end());
     for (const Inspector::Reading& reading : group.readings) *out.add_readings() = ToProto(group, reading);
   }

@@ -43,7 +43,7 @@ class LocalReports final : public ReportSource, public common::RpcService {
   LocalReports(Options options, Env env);
 
   void Start() { Sample(); }
-  void Ask(const v1::ShardQuestion& question, index::Done<Reports> done) override;
+  void AskFor(std::stop_token caller_gone, const v1::ShardQuestion& question, index::Done<Reports> done) override;
 
  private:
   using Done = index::Done<v1::ShardReport>;
@@ -51,7 +51,7 @@ class LocalReports final : public ReportSource, public common::RpcService {
   void Sample();
   void LookAtTransactions();
   void Report(common::UnaryCall* call, const v1::ShardQuestion* question, v1::ShardReport* report);
-  void Answer(const v1::ShardQuestion& question, Done done);
+  void Answer(const v1::ShardQuestion& question, std::stop_token caller_gone, Done done);
   void AboutEverything(Done done);
   void AboutTopic(const std::string& name, Done done);
   void AboutGroup(const std::string& name, Done done);
@@ -60,7 +60,7 @@ class LocalReports final : public ReportSource, public common::RpcService {
   void AboutChannels(const v1::ListChannelsRequest& request, Done done);
   void AboutDeliveries(const v1::ListDeliveriesRequest& request, Done done);
   void AboutClients(const v1::ListClientsRequest& request, Done done);
-  void AboutMessages(const v1::SearchMessagesRequest& request, Done done);
+  void AboutMessages(const v1::SearchMessagesRequest& request, std::stop_token caller_gone, Done done);
   // Returns a callback that adds the rows of the topic or group `name` to a report, and passes that on to `done`.
   Done WithRows(decltype(&TakeSnapshotOfTopic) take, std::string name, Done done);
   // The same for the losses and the default quota of what `question` is about.

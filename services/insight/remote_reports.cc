@@ -23,13 +23,13 @@ std::string TopicOf(const v1::ShardQuestion& question) {
 
 }  // namespace
 
-void RemoteReports::Ask(const v1::ShardQuestion& question, index::Done<Reports> done) {
+void RemoteReports::AskFor(std::stop_token caller_gone, const v1::ShardQuestion& question, index::Done<Reports> done) {
   // The reports of the shards that have announced themselves so far would pass for those of all.
   if (survey_.AwaitsBrokers()) {
-    return survey_.AskAll(
-        [this, question, done = std::move(done)](const absl::StatusOr<v1::GetClusterStatusResponse>&) mutable {
-          Ask(question, std::move(done));
-        });
+    return survey_.AskAll([this, caller_gone, question,
+                           done = std::move(done)](const absl::StatusOr<v1::GetClusterStatusResponse>&) mutable {
+      AskFor(caller_gone, question, std::move(done));
+    });
   }
   const std::set<std::string> shards = leaders_.ShardsOf(TopicOf(question));
   if (shards.empty())
@@ -40,7 +40,7 @@ void RemoteReports::Ask(const v1::ShardQuestion& question, index::Done<Reports> 
     for (auto& answer : answers) collector.Take(answer.shard, std::move(answer.response));
     std::move(done)(std::move(collector).Finish());
   };
-  leaders_.AskAll<v1::ShardReport>(shards, "Report", question, patience, std::move(collect));
+  leaders_.AskAll<v1::ShardReport>(shards, "Report", question, patience, std::move(collect), caller_gone);
 }
 
 }  // namespace fulmar::insight

@@ -17,7 +17,7 @@ class RemoteReports final : public ReportSource {
                 admin::ShardLeaders::MakeChannel make_channel)
       : survey_(survey), leaders_(clients, table, std::move(make_channel), "fulmar.admin.v1.ShardReportService") {}
 
-  void Ask(const v1::ShardQuestion& question, index::Done<Reports> done) override;
+  void AskFor(std::stop_token caller_gone, const v1::ShardQuestion& question, index::Done<Reports> done) override;
 
  private:
   admin::ClusterSurvey& survey_;

@@ -3,7 +3,9 @@
 
 #include <grpcpp/support/status.h>
 
+#include <stop_token>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -42,7 +44,9 @@ class ReportCollector {
 class ReportSource {
  public:
   virtual ~ReportSource() = default;
-  virtual void Ask(const v1::ShardQuestion& question, index::Done<Reports> done) = 0;
+  void Ask(const v1::ShardQuestion& question, index::Done<Reports> done) { AskFor({}, question, std::move(done)); }
+  // The same for a caller that may go. The shards then end their searches, and count as missing.
+  virtual void AskFor(std::stop_token caller_gone, const v1::ShardQuestion& question, index::Done<Reports> done) = 0;
 };
 
 }  // namespace fulmar::insight

@@ -1,6 +1,8 @@
 """Look-ups of stored messages and their traces, as `fulmarctl message` shows them."""
+import datetime
 import signal
 
+from console_client import LISTEN, WRITABLE, Api, message
 from harness import case, check, same, until
 
 USAGE, NOT_FOUND, CONFLICT, INCOMPLETE = 2, 3, 4, 7
@@ -145,3 +147,32 @@ def _(context):
     same(ids(rest), sent[5:], "the next page goes on")
     brokers[0].stop()
     check("shard one is missing" in registry.ctl("message", "find", "t", status=INCOMPLETE), "a shard that is away is named")
+
+
+@case("message find follows pages that end by their work, and says that nothing was found only after the last one")
+def _(context):
+    server = context.server(LISTEN, WRITABLE)
+    api = Api(server)
+    api.topic("t", queues=2)
+    for number in range(70):
+        api.store([message("t", "x" * (1 << 20), {"n": str(number)}, keys=["k"])])
+    for search, number in (({}, 69), ({"key": "k"}, 0)):
+        first = api("FindMessages", topic="t", filter={"type": "SQL", "expression": f"n = {number}"}, **search)
+        check(not first["messages"] and first["more"] and first["nextPage"], first)
+        options = [f"--{name}={value}" for name, value in search.items()]
+        found = server.lines("message", "find", "t", "--sql", f"n = {number}", *options)
+        same([one["properties"] for one in found], [{"n": str(number)}])
+        same(server.run_ctl("message", "find", "t", "--sql", "n = 70", *options).stderr, "nothing found\n")
+
+
+@case("message find --delayed lists more messages than a page has, though all are due together")
+def _(context):
+    server = context.server(LISTEN, WRITABLE)
+    api = Api(server)
+    due = f"{datetime.datetime.now(datetime.UTC) + datetime.timedelta(hours=1):%Y-%m-%dT%H:%M:%SZ}"
+    for topic in ("other", "z"):
+        api.topic(topic, "DELAY")
+        for _ in range(3):
+            api.send(topic, *map(str, range(500)), deliveryTimestamp=due)
+    found = ids(server.lines("message", "find", "z", "--delayed", "--max", 5000))
+    same((len(found), len(set(found))), (1500, 1500))

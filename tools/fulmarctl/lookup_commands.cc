@@ -5,6 +5,7 @@
 #include <iostream>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -12,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "services/common/system/progress_lines.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/insight_commands.h"
 #include "tools/fulmarctl/message_output.h"
@@ -144,37 +146,53 @@ admin::v1::SearchMessagesRequest SearchOf(const FindArguments& arguments, const 
   return request;
 }
 
+void PrintFound(const std::vector<std::vector<std::string>>& rows) {
+  if (!rows.empty()) std::cout << Table({"STORED", "MESSAGE", "TAG", "KEYS", "WHERE", "BODY", ""}, rows);
+}
+
+// A list of delayed messages lacks a next page only while a shard runs release 0.4.0.
+std::string OptionForMore(const FindArguments& arguments, const admin::v1::FindMessagesResponse& page, absl::Time last) {
+  if (!page.next_page().empty()) return absl::StrCat("--page ", page.next_page());
+  return arguments.delayed ? "--max, up to 1000" : absl::StrCat("--to ", TimeText(last + absl::Milliseconds(1)));
+}
+
 absl::Status Find(Session& session, const FindArguments& arguments, bool json) {
   auto request = RequestOf(session, arguments);
   if (!request.ok()) return request.status();
   if (!json) request->set_body_bytes(4 * kPreviewColumns);
   std::vector<std::vector<std::string>> rows;
-  std::string go_on;  // which option shows what is missing here
   MessagePages pages(session);
-  for (int left = arguments.max;;) {
+  common::ProgressLines progress("message find");
+  admin::v1::FindMessagesResponse page;
+  std::optional<absl::Time> last;  // when the last message of the list was stored
+  int64_t looked_at = 0;
+  int left = arguments.max;
+  do {
     request->set_max_messages(std::min(left, kPageMessages));
-    const auto found = pages.Read(SearchOf(arguments, *request));
+    auto found = pages.Read(SearchOf(arguments, *request));
+    if (!found.ok() && looked_at > 0) {  // What a long search has found is not lost, and it need not begin again.
+      PrintFound(rows);
+      std::cerr << "the search has stopped; to go on: --page " << request->page() << "\n";
+    }
     if (!found.ok()) return found.status();
-    absl::Time last;
-    for (const StoredMessage& stored : found->messages()) {
+    page = *std::move(found);
+    for (const StoredMessage& stored : page.messages()) {
       last = TimeOf(stored.message().system_properties().store_timestamp());
       if (json) std::cout << ToJson(stored).dump() << "\n";
       else rows.push_back(RowOf(stored));
     }
-    left -= found->messages_size();
-    if (found->next_page().empty()) {
-      go_on.clear();
-      if (found->more()) go_on = arguments.delayed ? "--max, up to 1000" : absl::StrCat("--to ", TimeText(last + absl::Milliseconds(1)));
-      break;
-    }
-    go_on = absl::StrCat("--page ", found->next_page());
-    if (left <= 0) break;
-    request->set_page(found->next_page());
-  }
-  if (!rows.empty()) std::cout << Table({"STORED", "MESSAGE", "TAG", "KEYS", "WHERE", "BODY", ""}, rows);
-  if (!json && rows.empty()) std::cerr << "nothing found\n";
-  if (!go_on.empty()) std::cerr << "there may be more: " << go_on << "\n";
-  return pages.CheckComplete();
+    left -= page.messages_size();
+    looked_at += std::max<int64_t>(page.looked_at(), page.messages_size());
+    progress.Count(looked_at, absl::StrCat("messages searched, ", arguments.max - left, " found"));
+    request->set_page(page.next_page());
+  } while (!page.next_page().empty() && left > 0);
+
+  PrintFound(rows);
+  if (page.more() && !last) return IncompleteAnswer("the search has stopped before its end without a match, and the server gave no page to go on with");
+  if (page.more()) std::cerr << "there may be more: " << OptionForMore(arguments, page, *last) << "\n";
+  const absl::Status complete = pages.CheckComplete();
+  if (!json && !last && complete.ok()) std::cerr << "nothing found\n";
+  return complete;
 }
 
 // ---- trace

@@ -3,13 +3,16 @@
 
 #include <compare>
 #include <cstdint>
+#include <limits>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <vector>
 
 #include "absl/time/time.h"
 #include "services/broker/filter/filter.h"
 #include "services/common/base/bytes.h"
+#include "services/common/base/ids.h"
 
 namespace fulmar::broker {
 
@@ -44,13 +47,20 @@ struct StateInGroup {
   int64_t since_ms = 0;
 };
 
-// The order of a list by time, over all shards.
+// The order of a list by time, over all shards. In a list of delayed messages, the time is when one is due, and the offset is FoundMessage::held.
 struct FindPlace {
   int64_t store_time_ms = 0;
   std::string shard;
   int32_t queue = 0;
   int64_t offset = 0;
   friend auto operator<=>(const FindPlace&, const FindPlace&) = default;
+};
+
+// The positions of a shard's log from `from` up to `below`, without the latter. A search by key goes through them from the top.
+struct PartOfLog {
+  static constexpr LogPosition kTop{std::numeric_limits<int64_t>::max()};
+  LogPosition below = kTop;
+  LogPosition from = {};  // 0: the search ends the part when it has done the work of a page
 };
 
 // One of: by message id (every copy: a client's retry may have stored two, a dead letter keeps its id), by key (the newest first), by time alone
@@ -63,15 +73,19 @@ struct FindCommand {
   Filter filter;
   int32_t max_messages = 32;
   uint64_t max_bytes = 8 << 20;            // an answer ends with the message that reaches it
-  std::optional<FindPlace> after;          // a list by time goes on behind this place
+  std::optional<FindPlace> after;          // a list by time, or of delayed messages, goes on after this place
   std::string body_contains = {};          // only messages whose stored body has these bytes
   bool newest_first = false;               // turns a list by time around
   bool delayed = false;                    // lists the messages that wait for their time instead, the next one first; `topic` may be empty
+  std::optional<PartOfLog> part = {};      // of a search by key; without one, it goes through the whole log
+  std::stop_token caller_gone = {};        // ends the search with Cancelled
 };
 struct FindOutcome {
   std::vector<FoundMessage> messages;
   bool more = false;                 // there may be others
-  std::optional<FindPlace> reached;  // of a list by time: with `more`, the next page begins behind it
+  std::optional<FindPlace> reached;  // of a list by time, or of delayed messages: with `more`, the next page begins after it
+  int64_t looked_at = 0;             // how many messages the page has looked at; 0 in a search by id
+  std::optional<LogPosition> rest_below = {};  // FindCommand::part is searched, and the next part lies below this
 };
 
 }  // namespace fulmar::broker

@@ -38,6 +38,8 @@ struct TransactionLists::Listing {
   bool at_end = false;        // the line has nothing after those
   int64_t looked = 0;
   uint64_t bytes = 0;
+  int32_t unread = 0;  // rows
+  bool has_all_rows = false;
 };
 
 void TransactionLists::List(ListTransactionsCommand command, Done<TransactionList> done) {
@@ -74,10 +76,7 @@ void TransactionLists::Continue(uint64_t id) {
     }
     listing.reached = due;
     ++listing.looked;
-    if (!wanted) continue;
-    return context_.log->Read(state->body, state->body_bytes, [this, id, due, state = *state](absl::StatusOr<common::SharedBytes> body) {
-      if (running_.contains(id)) Show(id, due, state, std::move(body));
-    });
+    if (wanted) Show(id, due, *state);
   }
   if (listing.at_end) {
     if (listing.undecided || listing.command.parked_only) return Finish(id);
@@ -96,24 +95,33 @@ void TransactionLists::Continue(uint64_t id) {
   });
 }
 
-void TransactionLists::Show(uint64_t id, HeldDue due, const HeldState& state, absl::StatusOr<common::SharedBytes> body) {
+void TransactionLists::Show(uint64_t id, HeldDue due, const HeldState& state) {
   Listing& listing = *running_.find(id)->second;
   OpenTransaction& shown = listing.list.transactions.emplace_back();
   shown.place = {listing.undecided, due.due_ms, context_.options.name, due.id};
   shown.checks = state.checks;
   if (const Topic* topic = context_.state.FindTopic(state.topic_id)) shown.topic = topic->definition.name;
-  const absl::StatusOr<HeldMessageRecord> held = body.ok() ? DecodeHeldMessage(body->view()) : body.status();
-  const absl::StatusOr<MessageView> message = held.ok() ? ParseMessageRecord(held->message) : held.status();
-  if (message.ok()) {  // else it is shown without what its bytes would say
-    shown.record = body->Sub(static_cast<size_t>(held->message.data() - body->view().data()), held->message.size());
-    shown.transaction_id = MakeHeldHandle(context_, HeldKind::kHalf, due.id, message->message_id, shown.topic).value_or("");
-    listing.bytes += body->size();
-  }
-  Continue(id);
+  listing.bytes += state.body_bytes;
+  ++listing.unread;
+  context_.log->Read(state.body, state.body_bytes, [this, id, number = listing.list.transactions.size() - 1](absl::StatusOr<common::SharedBytes> body) {
+    const auto still = running_.find(id);
+    if (still == running_.end()) return;
+    OpenTransaction& row = still->second->list.transactions[number];
+    const absl::StatusOr<HeldMessageRecord> held = body.ok() ? DecodeHeldMessage(body->view()) : body.status();
+    const absl::StatusOr<MessageView> message = held.ok() ? ParseMessageRecord(held->message) : held.status();
+    if (message.ok()) {  // else it is shown without what its bytes would say
+      row.record = body->Sub(static_cast<size_t>(held->message.data() - body->view().data()), held->message.size());
+      row.transaction_id = MakeHeldHandle(context_, HeldKind::kHalf, row.place.id, message->message_id, row.topic).value_or("");
+    }
+    --still->second->unread;
+    if (still->second->has_all_rows) Finish(id);
+  });
 }
 
 void TransactionLists::Finish(uint64_t id) {
   const auto it = running_.find(id);
+  it->second->has_all_rows = true;
+  if (it->second->unread > 0) return;
   const std::shared_ptr<Listing> listing = std::move(it->second);
   running_.erase(it);
   std::move(listing->done)(std::move(listing->list));

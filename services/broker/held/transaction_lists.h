@@ -25,9 +25,11 @@ class TransactionLists {
 
  private:
   struct Listing;
-  // Goes through a slice of the index up to the next one that is wanted, and reads it.
+  // Goes through a slice of the index, and reads those that are wanted together.
   void Continue(uint64_t id);
-  void Show(uint64_t id, HeldDue due, const HeldState& state, absl::StatusOr<common::SharedBytes> body);
+  // Adds a row, which is complete when its record has been read.
+  void Show(uint64_t id, HeldDue due, const HeldState& state);
+  // Answers as soon as all records are read.
   void Finish(uint64_t id);
 
   ShardContext& context_;

@@ -22,6 +22,7 @@ namespace {
 constexpr uint64_t kMaxFoundBytes = 4 << 20;
 constexpr size_t kMaxAnswerBytes = 15 << 20;
 constexpr int64_t kMaxMessages = 1000;
+constexpr size_t kFoundAtOnce = 64;  // kMaxFoundBytes bounds their memory
 
 // ---- by position
 
@@ -87,13 +88,14 @@ void AnswerMessages(const Core& core, const Host& here, std::vector<MessagePlace
     found->newest_ms = std::max(found->newest_ms, StoredAtMs(*message));
     found->newest_position = std::max(found->newest_position, message->position.value);
   };
-  ReadMessages(core, std::move(places), take, [found, what = std::move(what), reply = std::move(reply)]() mutable {
+  auto answer = [found, what = std::move(what), reply = std::move(reply)]() mutable {
     if (found->answer.body.empty())
       return std::move(reply)(ErrorAnswer(errors::MessageNotFound(absl::StrCat("there is no message with ", what))));
     found->answer.fields.Add("indexLastUpdateTimestamp", found->newest_ms);
     found->answer.fields.Add("indexLastUpdatePhyoffset", found->newest_position);
     std::move(reply)(std::move(found->answer));
-  });
+  };
+  ReadMessagesInRuns(core, std::move(places), kFoundAtOnce, take, std::move(answer));
 }
 
 void QueryMessage(const Core& core, const Call& call, Reply reply) {

@@ -1,6 +1,8 @@
 #include "services/classic/base/message_reads.h"
 
+#include <algorithm>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -28,20 +30,27 @@ void ReadFrom(const Core& core, const MessagePlace& place, Then then) {
 struct Reads {
   const Core& core;
   const std::vector<MessagePlace> places;
+  const size_t at_once;
   const std::function<void(size_t, const broker::Delivered*)> take;
   absl::AnyInvocable<void() &&> done;
+  std::vector<std::optional<broker::Delivered>> run = {};
+  size_t unread = 0;
 };
 
-void ReadNext(std::shared_ptr<Reads> reads, size_t next) {
-  if (next == reads->places.size()) return std::move(reads->done)();
-  const Core& core = reads->core;
-  const MessagePlace& place = reads->places[next];
-  ReadFrom(core, place, [reads = std::move(reads), next](const Outcome& outcome) mutable {
-    const bool is_there =
-        outcome.ok() && !outcome->messages.empty() && outcome->messages[0].offset == reads->places[next].offset;
-    reads->take(next, is_there ? &outcome->messages[0] : nullptr);
-    ReadNext(std::move(reads), next + 1);
-  });
+void ReadRunOfPlaces(const std::shared_ptr<Reads>& reads, size_t first) {
+  if (first == reads->places.size()) return std::move(reads->done)();
+  const size_t count = reads->unread = std::min(reads->at_once, reads->places.size() - first);
+  reads->run.assign(count, std::nullopt);
+  for (size_t i = 0; i < count; ++i) {
+    ReadFrom(reads->core, reads->places[first + i], [reads, first, i](Outcome outcome) {
+      if (outcome.ok() && !outcome->messages.empty() && outcome->messages[0].offset == reads->places[first + i].offset)
+        reads->run[i] = std::move(outcome->messages[0]);
+      if (--reads->unread > 0) return;
+      size_t next = first;
+      for (const auto& message : reads->run) reads->take(next++, message ? &*message : nullptr);
+      ReadRunOfPlaces(reads, next);
+    });
+  }
 }
 
 class Search : public std::enable_shared_from_this<Search> {
@@ -99,9 +108,10 @@ class Search : public std::enable_shared_from_this<Search> {
 
 }  // namespace
 
-void ReadMessages(const Core& core, std::vector<MessagePlace> places,
-                  std::function<void(size_t, const broker::Delivered*)> take, absl::AnyInvocable<void() &&> done) {
-  ReadNext(std::shared_ptr<Reads>(new Reads{core, std::move(places), std::move(take), std::move(done)}), 0);
+void ReadMessagesInRuns(const Core& core, std::vector<MessagePlace> places, size_t at_once,
+                        std::function<void(size_t, const broker::Delivered*)> take,
+                        absl::AnyInvocable<void() &&> done) {
+  ReadRunOfPlaces(std::make_shared<Reads>(core, std::move(places), at_once, std::move(take), std::move(done)), 0);
 }
 
 void FindByPosition(const Core& core, std::vector<std::string> topics, LogPosition position, Search::Done done) {

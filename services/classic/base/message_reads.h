@@ -19,10 +19,16 @@ struct MessagePlace {
   int64_t offset = 0;
 };
 
-// Reads what lies at these places, one after the other, so that one body at a time is in memory. `take` gets the number
-// of the place and its message; null: there is none any more.
-void ReadMessages(const Core& core, std::vector<MessagePlace> places,
-                  std::function<void(size_t, const broker::Delivered*)> take, absl::AnyInvocable<void() &&> done);
+// Reads what lies at these places in runs of `at_once`, so that only so many bodies are in memory. `take` gets the
+// number of each place, in their order, and its message; null: there is none any more.
+void ReadMessagesInRuns(const Core& core, std::vector<MessagePlace> places, size_t at_once,
+                        std::function<void(size_t, const broker::Delivered*)> take, absl::AnyInvocable<void() &&> done);
+// The same for messages whose sizes nobody knows.
+inline void ReadMessages(const Core& core, std::vector<MessagePlace> places,
+                         std::function<void(size_t, const broker::Delivered*)> take,
+                         absl::AnyInvocable<void() &&> done) {
+  ReadMessagesInRuns(core, std::move(places), 1, std::move(take), std::move(done));
+}
 
 // The one message of these topics with this Delivered::position. Positions grow with the offsets of each queue, so each
 // queue takes as many reads as its length has bits. Errors: MessageNotFound.

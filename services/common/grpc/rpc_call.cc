@@ -375,6 +375,7 @@ void ServerCall::EndByRefusal(const absl::Status& why) {
 void ServerCall::OnClosed(bool complete) {
   closed_ = true;
   complete_ = complete;
+  closing_.request_stop();
   reader_.Drop();
   if (counted_on_ != nullptr) dispatcher_.LeaveOpenService(std::exchange(counted_on_, nullptr));
   if (has_awaited_renewal_) dispatcher_.EndAwaitingRenewal(*this);

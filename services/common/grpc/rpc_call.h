@@ -8,6 +8,7 @@
 #include <functional>
 #include <list>
 #include <memory>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -88,6 +89,8 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   void Keep(std::unique_ptr<Kept> kept) { kept_ = std::move(kept); }
   // On the loop: the client has gone. A reactor that is made only now would get no OnCancel().
   bool is_closed() const { return closed_; }
+  // Once, on the loop, before the handler runs. Other threads learn from the token that the call is closed.
+  std::stop_token WatchClosing() { return (closing_ = std::stop_source()).get_token(); }
   // From OnDone(): whether all of the answer has left.
   bool is_complete() const { return complete_; }
   // Counts what `message` takes once it is parsed, for as long as the call lasts. False: it is too much, and the call has been ended.
@@ -177,6 +180,7 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
   bool is_refused_ = false;    // though the answer may be held back
   bool closed_ = false;        // OnClosed() has come
   bool complete_ = false;
+  std::stop_source closing_{std::nostopstate};
   grpc::Status status_;
   std::string status_text_;    // as it is sent
   std::shared_ptr<ServerCall> self_;
@@ -186,6 +190,8 @@ class ServerCall final : public Http2Stream, public std::enable_shared_from_this
 class UnaryCall : public ServerCall::Kept {
  public:
   CallContext& context() { return call_.context(); }
+  // Asks to stop when the client has cancelled or vanished, or its deadline has passed. Finish() is still owed. The token may outlive the call.
+  const std::stop_token& caller_gone() const { return caller_gone_; }
   // Once, from any thread: sends the response, or the status alone if it is an error. The call is gone afterwards.
   void Finish(grpc::Status status) {
     if (!status.ok()) return call_.Finish(std::move(status));
@@ -193,11 +199,12 @@ class UnaryCall : public ServerCall::Kept {
   }
 
  protected:
-  explicit UnaryCall(ServerCall& call) : call_(call) {}
+  explicit UnaryCall(ServerCall& call) : call_(call), caller_gone_(call.WatchClosing()) {}
 
  private:
   virtual OutBytes Response() const = 0;
   ServerCall& call_;
+  const std::stop_token caller_gone_;
 };
 
 // What happens to a streaming call. Reactions come on the loop, one at a time, never inside an operation.

@@ -91,18 +91,17 @@ class RpcClient {
   // What the destructor does, for clients that are shared. Twice is fine.
   void Close();
 
-  // One request, one response. `done` exactly once.
+  // One request, one response. `done` exactly once. TryCancel() of the result ends the call; after its end it does nothing.
   template <class Response, class Request>
-  void Unary(const std::string& method, const Request& request, absl::Duration timeout, Done<Response> done) {
-    StartUnary(method, ToBytes(request), timeout,
-               [done = std::move(done)](const grpc::Status& status, const grpc::ClientContext& context, grpc::ByteBuffer& bytes) mutable {
-                 Response response;
-                 if (status.ok() && !FromBytes(bytes, response)) return std::move(done)(NoResponse(), context, response);
-                 std::move(done)(status, context, response);
-               });
+  std::shared_ptr<grpc::ClientContext> Unary(const std::string& method, const Request& request, absl::Duration timeout, Done<Response> done) {
+    return StartUnary(method, ToBytes(request), timeout,
+                      [done = std::move(done)](const grpc::Status& status, const grpc::ClientContext& context, grpc::ByteBuffer& bytes) mutable {
+                        Response response;
+                        if (status.ok() && !FromBytes(bytes, response)) return std::move(done)(NoResponse(), context, response);
+                        std::move(done)(status, context, response);
+                      });
   }
-  // The same for one who passes a call on: bytes, and what its own caller said of itself. TryCancel() of the answer ends the call; after its end
-  // it does nothing.
+  // The same for one who passes a call on: bytes, and what its own caller said of itself.
   std::shared_ptr<grpc::ClientContext> UnaryBytes(const std::string& method, grpc::ByteBuffer request, const RpcMetadata& metadata,
                                                   absl::Duration timeout, Done<grpc::ByteBuffer> done) {
     return StartUnary(method, std::move(request), timeout, std::move(done), metadata);

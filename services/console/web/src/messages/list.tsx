@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { SearchMessagesRequestSchema } from "@insight";
 import { Button, Text } from "@mantine/core";
 import { useInfiniteQuery } from "@tanstack/react-query";
-import type { ReactNode } from "react";
+import { type ReactNode, useEffect } from "react";
 import { insight, once, type RequestOf } from "../api";
 import { bytes } from "../format";
 import { NameLink, Time } from "../parts/layout";
@@ -46,23 +46,43 @@ export const messageColumns: Column<StoredMessage>[] = [
   { title: t.size, number: true, cell: (stored) => bytes(stored.bodyBytes) },
 ];
 
-/** One page of a search, the newest first, with only the beginning of each body. */
-export function searchPage(search: Search, page = "") {
+interface PageOptions {
+  page?: string;
+  hasWholeBodies?: boolean;
+  signal?: AbortSignal;
+}
+
+/** One page of a search, the newest first, and usually with only the beginning of each body. It may be empty. */
+export function searchPage(search: Search, { page = "", hasWholeBodies, signal }: PageOptions = {}) {
   const { find, bodyContains, delayed } = create(SearchMessagesRequestSchema, search);
-  return insight.searchMessages({
-    bodyContains,
-    delayed,
-    newestFirst: true,
-    find: find && { ...find, page, maxMessages: find.maxMessages || PAGE_ROWS, bodyBytes: EXCERPT_BYTES },
-  });
+  const bodyBytes = hasWholeBodies ? undefined : EXCERPT_BYTES;
+  return insight.searchMessages(
+    {
+      bodyContains,
+      delayed,
+      newestFirst: true,
+      find: find && { ...find, page, maxMessages: find.maxMessages || PAGE_ROWS, bodyBytes },
+    },
+    { signal },
+  );
+}
+
+/** The first page that has messages, lacks a shard or is the last. */
+export async function firstMatching(search: Search, signal: AbortSignal) {
+  for (let page = ""; ; ) {
+    const answer = await searchPage(search, { page, signal });
+    if (!answer.found?.nextPage || answer.found.messages.length > 0 || answer.missing.length > 0) return answer;
+    page = answer.found.nextPage;
+  }
 }
 
 /** All pages of a search, but at most about `most` messages. Fails if a shard is missing. */
-export async function allMatching({ find, ...search }: Search, most: number) {
+export async function allMatching({ find, ...search }: Search, most: number, options?: PageOptions) {
   const messages: StoredMessage[] = [];
+  const inLongPages = { ...search, find: { ...find, maxMessages: 1000 } } as Search;
   let page = "";
   do {
-    const { found, missing } = await searchPage({ ...search, find: { ...find, maxMessages: 1000 } } as Search, page);
+    const { found, missing } = await searchPage(inLongPages, { ...options, page });
     if (missing.length > 0) throw missingError(missing);
     messages.push(...(found?.messages ?? []));
     page = found?.nextPage ?? "";
@@ -73,11 +93,17 @@ export async function allMatching({ find, ...search }: Search, most: number) {
 export function useMessages(search: Search) {
   const query = useInfiniteQuery({
     queryKey: ["messages", search],
-    queryFn: ({ pageParam }) => searchPage(search, pageParam),
+    queryFn: ({ pageParam, signal }) => searchPage(search, { page: pageParam, signal }),
     initialPageParam: "",
     getNextPageParam: ({ found }) => found?.nextPage || undefined,
     ...once,
   });
+  // A page ends by its work, so the search goes on until it has something to show.
+  const { hasNextPage, isFetching, isError, fetchNextPage } = query;
+  const last = query.data?.pages.at(-1);
+  useEffect(() => {
+    if (hasNextPage && !isFetching && !isError && last?.found?.messages.length === 0) void fetchNextPage();
+  }, [hasNextPage, isFetching, isError, last, fetchNextPage]);
   return { query, messages: query.data?.pages.flatMap(({ found }) => found?.messages ?? []) ?? [] };
 }
 

@@ -116,8 +116,8 @@ function FilterInputs() {
 }
 
 /** Fails rather than pass off a part of them as all. */
-async function allLetters(search: Search) {
-  const { messages, isCut } = await allMatching(search, MAX_AT_ONCE);
+async function allLetters(search: Search, options?: { hasWholeBodies: boolean }) {
+  const { messages, isCut } = await allMatching(search, MAX_AT_ONCE, options);
   if (isCut) throw new Error(t.tooManyLetters(MAX_AT_ONCE));
   return messages;
 }
@@ -191,7 +191,10 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
       {selected.length > 0 ? (
         <Export messages={selected} />
       ) : (
-        <Export messages={list.messages} loadAll={list.query.hasNextPage ? () => allLetters(search) : undefined} />
+        <Export
+          messages={list.messages}
+          loadAll={list.query.hasNextPage ? () => allLetters(search, { hasWholeBodies: true }) : undefined}
+        />
       )}
     </Group>
   );

@@ -1,10 +1,11 @@
 import { Resolution, type StoredMessage, type Transaction } from "@admin";
 import { Button, Group } from "@mantine/core";
+import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { admin, useInsight } from "../api";
 import { Change, Confirm } from "../changes/change";
-import { messageColumns, topicColumn } from "../messages/list";
-import { EXCERPT_BYTES, keyOfMessage } from "../messages/message";
+import { firstMatching, messageColumns, topicColumn } from "../messages/list";
+import { keyOfMessage } from "../messages/message";
 import { Card, NameLink, Page, Time } from "../parts/layout";
 import { Empty, Loaded, Missing, OnlyOwnTopics, State } from "../parts/states";
 import { type Column, DataTable, PAGE_ROWS, PagedTable } from "../parts/table";
@@ -92,9 +93,9 @@ const delayedColumns: Column<StoredMessage>[] = messageColumns.toSpliced(
 );
 
 function Delayed({ topic }: { topic?: string }) {
-  const query = useInsight("searchMessages", {
-    delayed: true,
-    find: { topic, maxMessages: MAX_DELAYED, bodyBytes: EXCERPT_BYTES },
+  const query = useQuery({
+    queryKey: ["delayed", topic],
+    queryFn: ({ signal }) => firstMatching({ delayed: true, find: { topic, maxMessages: MAX_DELAYED } }, signal),
   });
   return (
     <Card title={t.delayedMessages}>
