@@ -1,5 +1,5 @@
 fulmar_library(fulmar_index HOT EXCEPTIONS
-  SRCS rows/clear_store.cc store/codec.cc definitions.cc rows/group_index.cc rows/key_index.cc rows/keys.cc store/mem_kv.cc store/overlay.cc progress.cc rows/queue_index.cc rows/queue_rows.cc rows/queue_writer.cc rocks/rocks_files.cc rocks/rocks_import.cc rocks/rocks_kv.cc rocks/rocks_look_ups.cc rocks/rocks_lost_reads.cc rocks/rocks_manifest.cc rocks/rocks_options.cc rocks/rocks_peek.cc rocks/rocks_reserve.cc rocks/rocks_scrub.cc rows/store_copy.cc
+  SRCS rows/clear_store.cc store/codec.cc definitions.cc rows/group_index.cc rows/key_index.cc rows/keys.cc store/mem_kv.cc store/overlay.cc progress.cc progress_merge.cc rows/queue_index.cc rows/queue_rows.cc rows/queue_writer.cc rocks/rocks_files.cc rocks/rocks_import.cc rocks/rocks_kv.cc rocks/rocks_look_ups.cc rocks/rocks_lost_reads.cc rocks/rocks_manifest.cc rocks/rocks_options.cc rocks/rocks_peek.cc rocks/rocks_reserve.cc rocks/rocks_scrub.cc rows/store_copy.cc
     deleted.cc drains.cc format_record.cc sighting.cc subscription.cc subscription_table.cc notes/lineage.cc notes/log_notes.cc notes/member_notes.cc
   DEPS fulmar_common fulmar::rocksdb)
 

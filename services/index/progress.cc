@@ -3,12 +3,9 @@
 #include <algorithm>
 #include <array>
 #include <functional>
-#include <tuple>
 #include <utility>
 
-#include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
-#include "absl/types/span.h"
 #include "services/common/encoding/wire_reader.h"
 #include "services/common/encoding/wire_writer.h"
 #include "services/index/store/codec.h"
@@ -37,7 +34,7 @@ constexpr std::array<uint8_t, kWithCounts + 1> kKnownOfMessage = {0, 7, 7, 31, 3
 constexpr uint32_t kHadConsumerField = 115;
 constexpr int kOutcomeShift = 5;  // no message waits to count as Outcome::kRetried, so three bits are enough
 constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102, kFailedField = 103, kGroupIdField = 104, kWithoutSessionField = 105;
-constexpr uint32_t kStandingField = 120;
+constexpr uint32_t kStandingField = 120, kPartField = 121, kWholeAtField = 122;
 constexpr uint32_t kSkippedField = 110;
 
 void WriteCounts(const QueueCounts& counts, std::string& bytes) {
@@ -118,6 +115,8 @@ void WriteBasis(const QueueProgress& progress, std::string& bytes) {
   out.NumberIfSet(kGenerationField, static_cast<int64_t>(progress.generation));
   out.NumberIfSet(kGroupIdField, static_cast<int64_t>(progress.group_id));
   out.NumberIfSet(kStandingField, static_cast<int64_t>(progress.standing));
+  out.NumberIfSet(kPartField, static_cast<int64_t>(progress.part));
+  out.NumberIfSet(kWholeAtField, static_cast<int64_t>(progress.whole_at));
   if (progress.start) out.Number(kStartField, *progress.start == absl::InfinitePast() ? 0 : Sum(absl::ToUnixMicros(*progress.start), 1));
 }
 
@@ -144,6 +143,11 @@ bool ReadTaggedFields(std::string_view bytes, QueueProgress& progress) {
     if (in.Is(wire::WireType::kVarint) && in.field() == kGroupIdField) progress.group_id = in.varint();
     if (in.Is(wire::WireType::kVarint) && in.field() == kStandingField && in.varint() <= static_cast<uint64_t>(Standing::kLeftBehind))
       progress.standing = static_cast<Standing>(in.varint());
+    if (in.Is(wire::WireType::kVarint) && in.field() == kPartField) {
+      if (in.varint() > static_cast<uint64_t>(Part::kLast)) return false;
+      progress.part = static_cast<Part>(in.varint());
+    }
+    if (in.Is(wire::WireType::kVarint) && in.field() == kWholeAtField) progress.whole_at = in.varint();
     if (in.Is(wire::WireType::kVarint) && in.field() == kStartField)
       progress.start = in.varint() == 0 ? absl::InfinitePast() : TimeFromMicros(static_cast<int64_t>(in.varint() - 1));
     if (in.Is(wire::WireType::kBytes) && in.field() == kSkippedField) progress.skipped = in.bytes();
@@ -187,72 +191,11 @@ void RepeatEnd(size_t begin, size_t times, std::string& bytes) {
   while (bytes.size() < end) bytes.append(bytes, begin, end - bytes.size());
 }
 
-auto QueueOf(const QueueProgress& progress) { return std::tie(progress.group, progress.topic_id, progress.queue, progress.instance); }
-
-// Sorted and joined, without what lies below `cursor`.
-std::vector<OffsetRange> Join(std::vector<OffsetRange> ranges, int64_t cursor) {
-  std::sort(ranges.begin(), ranges.end(), [](const OffsetRange& a, const OffsetRange& b) { return a.begin < b.begin; });
-  std::vector<OffsetRange> joined;
-  for (OffsetRange range : ranges) {
-    range.begin = std::max(range.begin, cursor);
-    if (range.end <= range.begin) continue;
-    if (!joined.empty() && range.begin <= joined.back().end) joined.back().end = std::max(joined.back().end, range.end);
-    else joined.push_back(range);
-  }
-  return joined;
-}
-
-// What is done stays done behind one whole copy, so the ranges are a sum; where a message in flight is, the last copy says.
-void PutIn(QueueProgress& whole, absl::Span<const QueueProgress> changes) {
-  absl::btree_map<int64_t, const InFlight*> in_flight;
-  for (const InFlight& message : whole.in_flight) in_flight[message.offset] = &message;
-  for (const QueueProgress& copy : changes) {
-    if (copy.changes_since != whole.sequence) break;  // one is missing
-    for (const OffsetRange& range : copy.acked) in_flight.erase(in_flight.lower_bound(range.begin), in_flight.lower_bound(range.end));
-    for (const int64_t open : copy.open) in_flight.erase(open);
-    for (const InFlight& message : copy.in_flight) in_flight[message.offset] = &message;
-    whole.acked.insert(whole.acked.end(), copy.acked.begin(), copy.acked.end());
-    whole.cursor = copy.cursor;
-    whole.sequence = copy.sequence;
-    whole.seen = copy.seen;
-    whole.standing = copy.standing;
-    whole.counts = copy.counts;
-    whole.skipped = copy.skipped;
-    whole.generation = copy.generation;
-    whole.group_id = copy.group_id;
-    whole.deleted = copy.deleted;
-    whole.had_consumer = copy.had_consumer;
-    whole.start = copy.start;
-    whole.without_session = copy.without_session;
-    if (!copy.members.empty()) whole.members = copy.members;  // earlier versions wrote them only in whole copies
-  }
-  whole.acked = Join(std::move(whole.acked), whole.cursor);
-  std::vector<InFlight> left;
-  for (auto it = in_flight.lower_bound(whole.cursor); it != in_flight.end(); ++it) left.push_back(*it->second);
-  whole.in_flight = std::move(left);
-  whole.replaces_changes = true;
-}
-
 }  // namespace
 
-std::vector<QueueProgress> MergeChanges(std::vector<QueueProgress> copies) {
-  const auto is_before = [](const QueueProgress& a, const QueueProgress& b) {
-    return std::tuple_cat(QueueOf(a), std::tie(a.sequence)) < std::tuple_cat(QueueOf(b), std::tie(b.sequence));
-  };
-  if (!std::is_sorted(copies.begin(), copies.end(), is_before)) std::sort(copies.begin(), copies.end(), is_before);
-  std::vector<QueueProgress> merged;
-  merged.reserve(copies.size());
-  for (size_t i = 0; i < copies.size();) {
-    size_t end = i + 1;
-    while (end < copies.size() && copies[end].changes_since != 0 && QueueOf(copies[end]) == QueueOf(copies[i])) ++end;
-    if (copies[i].changes_since == 0) {
-      merged.push_back(std::move(copies[i]));
-      merged.back().replaces_changes = false;
-      if (end > i + 1) PutIn(merged.back(), absl::MakeConstSpan(copies).subspan(i + 1, end - i - 1));
-    }
-    i = end;
-  }
-  return merged;
+const InFlight* FindInFlight(const QueueProgress& progress, int64_t offset) {
+  const auto found = std::ranges::lower_bound(progress.in_flight, offset, {}, &InFlight::offset);
+  return found != progress.in_flight.end() && found->offset == offset ? &*found : nullptr;
 }
 
 int64_t LowestOpen(const QueueProgress& progress) {
@@ -266,10 +209,10 @@ bool IsDoneBelow(int64_t end, const QueueProgress& progress) { return LowestOpen
 void CutAt(int64_t end, QueueProgress& progress) {
   if (end < progress.cursor) progress.lines.clear();
   progress.cursor = std::min(progress.cursor, end);
-  std::erase_if(progress.acked, [end](const OffsetRange& range) { return range.begin >= end; });
+  while (!progress.acked.empty() && progress.acked.back().begin >= end) progress.acked.pop_back();
   if (!progress.acked.empty()) progress.acked.back().end = std::min(progress.acked.back().end, end);
-  std::erase_if(progress.in_flight, [end](const InFlight& message) { return message.offset >= end; });
-  std::erase_if(progress.open, [end](int64_t offset) { return offset >= end; });
+  while (!progress.in_flight.empty() && progress.in_flight.back().offset >= end) progress.in_flight.pop_back();
+  while (!progress.open.empty() && progress.open.back() >= end) progress.open.pop_back();
 }
 
 std::string Encode(const QueueProgress& progress) {
@@ -350,6 +293,8 @@ size_t MaxEncodedBytes(const QueueProgress& progress) {
   for (const MemberWish& member : progress.members) members += 1 + 2 * kVarint + member.expression.size();
   for (const MemberWish& wish : progress.without_session) members += 3 + 4 * kVarint + wish.expression.size();
   if (progress.standing != Standing::kCounts) members += 3;
+  if (progress.part != Part::kNone) members += 3;
+  if (progress.whole_at != 0) members += 2 + kVarint;
   size_t lines = 2 * kVarint;
   for (const SavedLine& line : progress.lines) lines += (3 + line.offsets.size()) * kVarint;
   return members + 2 + 2 * sizeof(uint32_t) + progress.group.size() + progress.instance.size() + sizeof(int64_t) + 8 * kVarint +
@@ -392,7 +337,7 @@ absl::StatusOr<QueueProgress> DecodeProgress(std::string_view bytes) {
   progress.sequence = reader.Varint();
   if ((flags & kChanges) != 0) {
     progress.changes_since = reader.Varint();
-    if (progress.changes_since == 0 || progress.ordered) reader.Fail();
+    if (progress.changes_since == 0) reader.Fail();
   }
   progress.cursor = static_cast<int64_t>(reader.Varint());
 
@@ -468,13 +413,15 @@ absl::Status CheckProgress(const QueueProgress& progress) {
   };
   if (progress.queue < 0) return bad("queue is", progress.queue);
   if (progress.cursor < 0) return bad("cursor is", progress.cursor);
-  int64_t offset = progress.cursor;
+  const bool has_ordered_changes = progress.ordered && progress.changes_since != 0;
+  if (has_ordered_changes && progress.part == Part::kNone) return bad("ordered changes are no part, since", static_cast<int64_t>(progress.changes_since));
+  int64_t offset = has_ordered_changes ? 0 : progress.cursor;
   for (const OffsetRange& range : progress.acked) {
     if (range.begin < offset) return bad("acknowledged range begins too low, at", range.begin);
     if (range.end <= range.begin) return bad("acknowledged range is empty, at", range.begin);
     offset = range.end;
   }
-  if (progress.ordered && !progress.acked.empty()) return bad("ordered, but has acknowledged ranges above", progress.cursor);
+  if (progress.ordered && !has_ordered_changes && !progress.acked.empty()) return bad("ordered, but has acknowledged ranges above", progress.cursor);
   if (!progress.ordered && progress.changes_since == 0 && !progress.open.empty()) return bad("not ordered, but has an open offset", progress.open.front());
   offset = progress.ordered ? -1 : progress.cursor - 1;
   for (const InFlight& message : progress.in_flight) {

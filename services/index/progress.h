@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/common/threads/sliced_work.h"
 #include "services/index/balance.h"
 
 namespace fulmar::index {
@@ -54,6 +55,9 @@ struct SavedLine {
 // Whether the place of a broadcast client counts for the start of new clients (broker/groups/succession.h).
 enum class Standing : uint8_t { kCounts = 0, kSucceeded = 1, kLeftBehind = 2 };
 
+// From format version 5 on, changes can fill several copies, which count only with the last one.
+enum class Part : uint8_t { kNone = 0, kNotLast = 1, kLast = 2 };
+
 // How far one group is in one queue. Everything below `cursor` is done; above it: `acked` is done, `in_flight` is out,
 // the rest has never been delivered.
 //
@@ -76,7 +80,8 @@ struct QueueProgress {
   Standing standing = Standing::kCounts;  // broadcast only; stored only beside `counts`, in the first queue
 
   // A queue with much in flight is not written whole each time. Not 0: this says only what became of some offsets since the copy of that
-  // sequence: `acked` is done now, `in_flight` is out, `open` neither.
+  // sequence: `acked` is done now, `in_flight` is out, `open` neither. Ordered changes have the `lines` that have changed, with
+  // their `in_flight` and `open`; their `acked` are offsets at which no line begins any more.
   uint64_t changes_since = 0;
   bool replaces_changes = false;      // a whole copy: changes of lower sequence are kept, too, and can go
   // What the members ask for, if they differ: only in whole copies of the topic's first queue. In copies and changes of any queue, entries of
@@ -89,12 +94,22 @@ struct QueueProgress {
   std::string skipped = {};           // stored only beside `counts`: where filters have skipped messages (broker::SkippedMessages)
   uint64_t group_id = 0;              // IdOf() its group, because names change hands; 0: written before format version 3
   std::vector<MemberWish> without_session = {};  // stored only beside `counts`, in the first queue: what such callers ask for, which no silence ends
+  Part part = Part::kNone;            // of changes; stored only beside `counts`
+  // Stored only beside `counts`. Not 0: this whole copy is an anchor, and its changes count only if they reach this sequence (broker/queue/copy_chain.h).
+  uint64_t whole_at = 0;
   friend bool operator==(const QueueProgress&, const QueueProgress&) = default;
 };
 
 // Whole copies only, one for each queue that has one, with the changes since put in. A change counts when the copy that it speaks of is there.
 // `replaces_changes` says where there were any.
 std::vector<QueueProgress> MergeChanges(std::vector<QueueProgress> copies);
+// The same in place.
+common::SlicedWork MergeChangesInSlices(std::vector<QueueProgress>& copies);
+
+// Null if that message is not in flight.
+const InFlight* FindInFlight(const QueueProgress& progress, int64_t offset);
+// What the work for a copy grows with.
+inline size_t EntriesOf(const QueueProgress& copy) { return copy.acked.size() + copy.in_flight.size() + copy.open.size(); }
 
 // Everything below it is done for good.
 int64_t LowestOpen(const QueueProgress& progress);

@@ -117,6 +117,17 @@ TEST(ProgressTest, ChangesEncodeToTheBytesThatAreOnDisk) {
   EXPECT_EQ(SequenceOf(Encode(changes)), changes.sequence);
 }
 
+TEST(ProgressTest, OrderedChangesAndAnchorsEncodeToTheBytesThatAreOnDisk) {
+  const QueueProgress changes{.group = "g", .topic_id = 7, .cursor = 9, .acked = {{2, 4}}, .ordered = true, .open = {5}, .sequence = 42, .changes_since = 41,
+                              .counts = QueueCounts(), .lines = {{1, 2, {5}}}, .part = Part::kLast};
+  const QueueProgress anchor{.group = "g", .topic_id = 7, .cursor = 5, .sequence = 40, .counts = QueueCounts(), .whole_at = 42};
+  EXPECT_EQ(absl::BytesToHexString(Encode(changes)),
+            "05" "0a" "0167" "07000000" "00000000" "2a" "29" "09" "01" "f9ffffffffffffffff01" "02" "00" "01" "05" "00" "a2060b" "0100000000000000" "020105" "c80702");
+  EXPECT_EQ(absl::BytesToHexString(Encode(anchor)), "05" "00" "0167" "07000000" "00000000" "28" "05" "00" "00" "00" "d0072a");
+  EXPECT_EQ(DecodeProgress(Encode(changes)).value(), changes);
+  EXPECT_EQ(DecodeProgress(Encode(anchor)).value(), anchor);
+}
+
 TEST(ProgressTest, ChangesCountBehindTheCopyThatTheySpeakOfOnly) {
   const QueueProgress whole{.group = "g", .topic_id = 7, .cursor = 10, .in_flight = {{.offset = 10, .attempt = 1}, {.offset = 12, .attempt = 1}}, .sequence = 5};
   const QueueProgress first{.group = "g", .topic_id = 7, .cursor = 11, .acked = {{13, 14}}, .sequence = 6, .changes_since = 5};

@@ -1,6 +1,6 @@
 fulmar_library(fulmar_offset HOT
   SRCS
-    state/ledger_records.cc state/offset_state.cc state/records.cc state/recovery_record.cc
+    state/ledger_records.cc state/offset_state.cc state/progress_moves.cc state/records.cc state/recovery_record.cc
     core/appender.cc core/cluster_format.cc core/context.cc core/leadership.cc core/log_compaction.cc
     shards/claimants.cc shards/drain_keeper.cc shards/placement.cc shards/recovery.cc
     definitions/definition_watches.cc definitions/deletions.cc definitions/groups.cc definitions/names.cc definitions/reminders.cc

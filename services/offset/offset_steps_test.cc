@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/sim/test_seed.h"
+#include "services/index/deleted.h"
 #include "services/index/rows/step_work_testing.h"
 #include "services/offset/offset_testing.h"
 
@@ -129,6 +130,75 @@ TEST_F(OffsetStepsTest, WhatACrashLeavesOfThatProgressIsNeverClaimedAndGoesToo) 
   Watch();
 
   EXPECT_EQ(RowsOfProgress(), kGroups / 2);
+}
+
+// The group "wide" has as many rows as all others together.
+class WideGroupStepsTest : public OffsetStepsTest {
+ protected:
+  void SetUp() override {
+    OffsetStepsTest::SetUp();
+    node_.Kill();
+    node_.options().deleted.keep = absl::Hours(1);
+    Start();
+    ASSERT_TRUE(node_.Claim("s", 1).ok());
+    hidden_ = index::HiddenName(index::IdOf(node_.EnsureGroup("wide").value()));
+    topic_id_ = node_.GetTopic("even")->topic_id;
+    OffsetNode::Progress progress;
+    for (int i = 0; i < kGroups; ++i) progress.push_back(RowOf(i, /*cursor=*/7, /*sequence=*/5));
+    ASSERT_TRUE(node_.Write("s", 1, std::move(progress)).ok());
+  }
+  index::QueueProgress RowOf(int client, int64_t cursor, uint64_t sequence) const {
+    return {.group = "wide",
+            .topic_id = topic_id_,
+            .cursor = cursor,
+            .sequence = sequence,
+            .instance = absl::StrCat("c", client),
+            .seen = absl::UnixEpoch()};
+  }
+  void DeleteUntilItsRowsMove() {
+    node_.core().DeleteGroup("wide", [](const absl::Status&) {});
+    ASSERT_TRUE(node_.scheduler().RunUntil([this] { return kv_->Get("M").has_value(); }, absl::Seconds(1)));
+  }
+  static int64_t Count(const OffsetNode::Progress& claimed, const std::string& group, int64_t cursor) {
+    return std::ranges::count_if(claimed, [&](const auto& row) { return row.group == group && row.cursor == cursor; });
+  }
+
+  std::string hidden_;
+  uint32_t topic_id_ = 0;
+};
+
+TEST_F(WideGroupStepsTest, ItsProgressIsSetAsideInBoundedSteps) {
+  node_.core().DeleteGroup("wide", [](const absl::Status& deleted) { EXPECT_TRUE(deleted.ok()); });
+  Watch();
+
+  EXPECT_FALSE(kv_->Get("M").has_value());
+  EXPECT_EQ(Count(node_.Claim("s", 1).value(), hidden_, 7), kGroups);
+}
+
+TEST_F(WideGroupStepsTest, MeanwhileAndAfterACrashItIsNotMixedWithThatOfANewGroupOfItsName) {
+  DeleteUntilItsRowsMove();
+  ASSERT_TRUE(kv_->Flush().ok());
+  node_.Kill();
+  index::MemKv copy;
+  index::KvBatch rows;
+  for (const auto& [key, value] : kv_->Contents()) rows.Put(key, value);
+  copy.Write(rows);
+
+  OffsetState left(copy, 10);
+  ASSERT_TRUE(left.Load().ok());
+  EXPECT_EQ(Count(left.ReadClaimed("s").value(), hidden_, 7), kGroups);
+  EXPECT_EQ(std::ssize(left.ReadProgress("s", hidden_, topic_id_).value()), kGroups);
+  EXPECT_TRUE(left.ReadProgress("s", "wide", topic_id_).value().empty());
+  Start();
+  ASSERT_TRUE(node_.EnsureGroup("wide").ok());
+  ASSERT_TRUE(node_.Claim("s", 1).ok());
+  ASSERT_TRUE(node_.Write("s", 1, {RowOf(999, /*cursor=*/1, /*sequence=*/1)}).ok());
+  node_.scheduler().RunFor(absl::Seconds(1));
+
+  const OffsetNode::Progress claimed = node_.Claim("s", 1).value();
+  EXPECT_EQ(Count(claimed, hidden_, 7), kGroups);
+  EXPECT_EQ(Count(claimed, "wide", 1), 1);
+  EXPECT_EQ(std::ssize(claimed), (2 * kGroups) + 1);
 }
 
 }  // namespace

@@ -74,6 +74,56 @@ void Consumers::Adopt(std::vector<index::QueueProgress> progress) {
   GivePlaces(ids);
 }
 
+common::SlicedWork Consumers::AdoptInSlices(std::vector<index::QueueProgress> progress) {
+  constexpr size_t kRestoredAsideFrom = 4;  // So the last slice restores at most 1,024 messages in 256 queues.
+  absl::btree_map<int32_t, index::QueueProgress*> newest;
+  for (index::QueueProgress& copy : progress) {
+    if (copy.deleted) continue;
+    index::QueueProgress*& best = newest[copy.queue];
+    if (best == nullptr || best->sequence < copy.sequence) best = &copy;
+  }
+  absl::btree_map<int32_t, Restored> restored;
+  for (const auto& [number, copy] : newest) {
+    if (index::EntriesOf(*copy) < kRestoredAsideFrom) continue;
+    for (common::SlicedWork work = RestoreAside(*copy, restored[number]); !work.Resume();) co_yield 0;
+    co_yield 1;
+  }
+  restored_ = std::move(restored);
+  Adopt(std::move(progress));
+  restored_.clear();
+}
+
+common::SlicedWork Consumers::RestoreAside(index::QueueProgress& copy, Restored& aside) {
+  const Group* const group = context_.state.FindGroup(copy.group);
+  const Topic* const topic = context_.state.FindTopic(copy.topic_id);
+  const index::QueueId id{copy.topic_id, copy.queue};
+  Queue* const queue = context_.state.FindQueue(id);
+  if (group == nullptr || topic == nullptr || queue == nullptr || index::SelectsChannels(group->definition, topic->definition)) co_return;
+  Restored made{.queue = queue, .min = queue->counters.min, .edits = queue->edits, .sequence = copy.sequence};
+  if (GetsInOrder(*group, *topic)) made.groups = MessageGroupsOf(context_.state, *queue);
+  if (made.groups != nullptr) made.progress = std::make_unique<OrderedQueue>(0, *made.groups);
+  if (made.groups == nullptr) made.progress = std::make_unique<GroupQueue>(0);
+  index::CutAt(queue->counters.next, copy);
+  for (common::SlicedWork work = made.progress->RestoreInSlices(copy, TimesOfRestore(context_, context_.NowMs())); !work.Resume();) {
+    co_yield 0;
+    if (context_.state.FindQueue(id) != queue) co_return;  // Its topic was deleted meanwhile.
+  }
+  for (size_t i = 0; i < copy.in_flight.size(); ++i) {
+    if (copy.in_flight[i].batch != 0) made.in_batches.push_back(copy.in_flight[i]);
+    co_yield i % 16 == 0 ? 1 : 0;
+  }
+  aside = std::move(made);
+}
+
+Consumers::Restored* Consumers::FindRestored(const Subscription& subscription, const Queue& queue, const index::QueueProgress& copy) {
+  const auto found = restored_.find(queue.id.queue);
+  if (found == restored_.end()) return nullptr;
+  Restored& aside = found->second;
+  const bool fits = aside.progress != nullptr && aside.queue == &queue && aside.min == queue.counters.min && aside.edits == queue.edits &&
+                    aside.sequence == copy.sequence && subscription.channels() == nullptr && subscription.ordered() == (aside.groups != nullptr);
+  return fits ? &aside : nullptr;
+}
+
 void Consumers::AdoptWaiting(const std::string& only) {
   std::vector<ShardState::ProgressId> ids;
   for (auto it = adopted_.lower_bound({only, {}, "", 0}); it != adopted_.end() && (only.empty() || it->first.group == only);) {
@@ -296,9 +346,11 @@ void Consumers::Begin(Subscription& subscription, Subscribes when) {
   }
 }
 
-SubscribedQueue& Consumers::AddQueue(Subscription& subscription, Queue& queue, int64_t cursor, const std::optional<Basis>& basis) {
+SubscribedQueue& Consumers::AddQueue(Subscription& subscription, Queue& queue, int64_t cursor, const std::optional<Basis>& basis, Restored* restored) {
   if (cursor < queue.counters.next) queue.NoteRewind(cursor);
-  SubscribedQueue& made = subscription.queues_.Add(MakeQueue(subscription, queue, cursor));
+  SubscribedQueue& made = subscription.queues_.Add(
+      restored == nullptr ? MakeQueue(subscription, queue, cursor)
+                          : std::make_unique<SubscribedQueue>(subscription, queue, cursor, std::move(restored->groups), std::move(restored->progress)));
   made.writes.BeginAfter(first_sequence_);
   made.basis = QueueBasis(basis);
   return made;
@@ -313,9 +365,17 @@ bool Consumers::ContinueAdopted(Subscription& subscription, Queue& queue, int64_
     adopted_.erase(adopted);
     return false;
   }
-  SubscribedQueue& made = AddQueue(subscription, queue, own_start, BasisOfAdopted(adopted->second, basis));
-  index::CutAt(queue.counters.next, adopted->second);
-  Restore(made, adopted->second);
+  Restored* const restored = FindRestored(subscription, queue, adopted->second);
+  SubscribedQueue& made = AddQueue(subscription, queue, own_start, BasisOfAdopted(adopted->second, basis), restored);
+  if (restored == nullptr) {
+    index::CutAt(queue.counters.next, adopted->second);
+    Restore(made, adopted->second);
+  } else {
+    common::Discard(adopted->second.lines, context_.env.reader);
+    common::Discard(adopted->second.in_flight, context_.env.reader);
+    adopted->second.in_flight = std::move(restored->in_batches);
+    RestoreRules(made, adopted->second);
+  }
   made.writes.ContinueFrom(adopted->second);
   adopted_.erase(adopted);
   ReportRemoved(context_, subscription, PassRemovedMessages(made));
@@ -391,8 +451,12 @@ int64_t Consumers::BeginOf(const BroadcastInstances::Instance& instance, const Q
 }
 
 void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& progress) {
+  queue.progress.Restore(progress, TimesOfRestore(context_, context_.NowMs()));
+  RestoreRules(queue, progress);
+}
+
+void Consumers::RestoreRules(SubscribedQueue& queue, const index::QueueProgress& progress) {
   const int64_t now_ms = context_.NowMs();
-  queue.progress.Restore(progress, TimesOfRestore(context_, now_ms));
   queue.progress.ContinueCounts(progress.counts, GapsIn(*queue.subscription.topic));
   if (progress.had_consumer) queue.subscription.activity.SetHadConsumer(true);
   queue.dismissals = Dismissals(progress);
@@ -427,6 +491,7 @@ std::unique_ptr<SubscribedQueue> Consumers::Renew(std::unique_ptr<SubscribedQueu
   if (cursor < queue->progress.cursor()) queue->queue.NoteRewind(cursor);
   std::unique_ptr<SubscribedQueue> anew = MakeQueue(queue->subscription, queue->queue, cursor);
   anew->counted_out_ = queue->counted_out_;
+  anew->counted_bytes_ = queue->counted_bytes_;
   anew->basis = queue->basis;
   anew->reset_mark = queue->reset_mark;
   anew->writes = queue->writes.ForNewProgress();
@@ -567,11 +632,12 @@ void Consumers::Clear() {
   common::Discard(adopted_, context_.env.reader);
   for (auto& [topic_id, kept] : kept_) common::Discard(kept, context_.env.reader);
   kept_.clear();
+  common::Discard(left_places_, context_.env.reader);
   deleted_topics_.clear();
   with_out_.clear();
   with_waiting_.erase(std::next(with_waiting_.begin()), with_waiting_.end());
   topic_changes_.Clear();
-  out_ = 0;
+  out_ = waiting_bytes_ = 0;
   unread_ = {};
   arrivals_.clear();
   instances_.Clear();

@@ -1,7 +1,9 @@
 #ifndef FULMAR_BROKER_CONSUMERS_H_
 #define FULMAR_BROKER_CONSUMERS_H_
 
+#include <algorithm>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,6 +20,7 @@
 #include "services/broker/base/shard_context.h"
 #include "services/broker/groups/orphaned_filters.h"
 #include "services/broker/groups/subscription.h"
+#include "services/broker/groups/waiting_work.h"
 #include "services/common/base/status.h"
 #include "services/common/threads/long_work.h"
 
@@ -57,6 +60,8 @@ class Consumers {
 
   // What an earlier leader left (index::MergeChanges), the newer of each two copies. Taken into use as soon as the shard knows group and topic.
   void Adopt(std::vector<index::QueueProgress> progress);
+  // The same for the copies of one place. It restores the queues aside, and the place gets all of them in the last slice.
+  common::SlicedWork AdoptInSlices(std::vector<index::QueueProgress> progress);
 
   // `instance`: of a broadcast group, BroadcastInstances::IdOf().
   Subscription* Find(std::string_view group, uint32_t topic_id, uint64_t instance = 0);
@@ -119,8 +124,11 @@ class Consumers {
   void RemoveTopic(uint32_t topic_id, const std::string& name, Progress progress);
   void ReturnTopic(uint32_t topic_id);
   // Ends the places of a group that has lost the name `from`. Their progress waits under its new name.
+  // If that is the name of a deleted group, the progress is copied in slices, of which OnEnded() tells.
   Ended RenameGroup(const std::string& from, const Group& group);
   void CopyProgressBy(absl::AnyInvocable<index::QueueProgress(SubscribedQueue&)> copy) { copy_progress_ = std::move(copy); }
+  // A copy with this sequence is on its way.
+  void NoteSequence(uint64_t sequence) { highest_sequence_ = std::max(highest_sequence_, sequence); }
   void OnEnded(absl::AnyInvocable<void(Ended)> ended) { on_ended_ = std::move(ended); }
   Ended RemoveGroup(std::string_view group);
   Ended RemoveSubscription(const index::SubscriptionId& id);
@@ -141,7 +149,11 @@ class Consumers {
   void CountOut(SubscribedQueue& queue) {
     const int64_t out = queue.progress.out();
     if (out != queue.counted_out_) AddOut(queue.subscription, out - std::exchange(queue.counted_out_, out));
+    const int64_t bytes = waiting_work::BytesOf(queue.progress);
+    waiting_bytes_ += bytes - std::exchange(queue.counted_bytes_, bytes);
   }
+  // The memory of all groups' waiting work (waiting_work.h).
+  int64_t waiting_bytes() const { return waiting_bytes_; }
   // Messages that are out, in all groups.
   int64_t out() const { return out_; }
   // What FirstLags keeps between two looks.
@@ -199,6 +211,27 @@ class Consumers {
 
  private:
   using OfGroup = absl::btree_map<std::pair<uint64_t, uint32_t>, std::unique_ptr<Subscription>>;  // by instance and topic
+  // Progress that AdoptInSlices() has restored, and what that relies on.
+  struct Restored {
+    const Queue* queue = nullptr;
+    int64_t min = 0;
+    uint64_t edits = 0, sequence = 0;
+    std::unique_ptr<MessageGroups> groups;
+    std::unique_ptr<GroupQueue> progress;
+    std::vector<index::InFlight> in_batches;
+  };
+  // The place of a deleted group, whose progress is still to be copied. No look-up finds it.
+  struct LeftPlace {
+    uint64_t group_id = 0;
+    std::shared_ptr<BroadcastInstances::OfGroup> instances;
+    std::unique_ptr<Subscription> place;
+  };
+  // Leaves `aside` without progress if the copy's group, topic or queue is not there.
+  common::SlicedWork RestoreAside(index::QueueProgress& copy, Restored& aside);
+  // Null unless restored_ has this copy, and fits the subscription and the queue as they are now.
+  Restored* FindRestored(const Subscription& subscription, const Queue& queue, const index::QueueProgress& copy);
+  // Restores everything but the offsets.
+  void RestoreRules(SubscribedQueue& queue, const index::QueueProgress& progress);
   // Every subscription that is given out passes here. Null: its topic was deleted.
   Subscription* Current(Subscription& subscription) {
     if (IsOfDeletedTopic(subscription)) return nullptr;
@@ -220,7 +253,7 @@ class Consumers {
   void Reorder(Subscription& subscription);
   // Gives a new subscription its progress.
   void Begin(Subscription& subscription, Subscribes when);
-  SubscribedQueue& AddQueue(Subscription& subscription, Queue& queue, int64_t cursor, const std::optional<Basis>& basis);
+  SubscribedQueue& AddQueue(Subscription& subscription, Queue& queue, int64_t cursor, const std::optional<Basis>& basis, Restored* restored = nullptr);
   // False: no earlier leader has left any in that queue.
   bool ContinueAdopted(Subscription& subscription, Queue& queue, int64_t own_start, const std::optional<Basis>& basis);
   std::optional<Basis> BasisOf(const Subscription& subscription) const;
@@ -249,6 +282,8 @@ class Consumers {
   void Drop(std::unique_ptr<Subscription> subscription, Ended& ended);
   // The same if its instance is gone already.
   void Drop(std::unique_ptr<Subscription> subscription, PlaceId place, Ended& ended);
+  // Takes it out of all tables but `groups_`.
+  void Unlist(Subscription& subscription, Ended& ended);
   void FreeDropped();
   // kept_places.cc
   using Adopted = common::GrowingMap<ShardState::ProgressId, index::QueueProgress>;
@@ -257,6 +292,11 @@ class Consumers {
   std::vector<index::QueueProgress> TakeWaitingOf(std::string_view group);
   std::vector<index::QueueProgress> CopiesOf(Subscription& place);
   void KeepOfDeletedTopic(Subscription& reader, Ended& ended);
+  // Moves the places of the group that had this name to `left_places_`.
+  void LeavePlaces(const std::string& name, const Group& group, Ended& ended);
+  void KeepLeftPlace(LeftPlace left, Ended& ended);
+  // The copy waits for a place of the group, which has got another name.
+  void KeepRenamed(const Group& group, index::QueueProgress copy, Ended& ended);
 
   ShardContext& context_;
   const ClientTable& clients_;
@@ -275,11 +315,14 @@ class Consumers {
   std::vector<std::unique_ptr<Subscription>> dropped_;
   absl::btree_set<uint64_t> with_out_;
   int64_t out_ = 0;
+  int64_t waiting_bytes_ = 0;
   absl::btree_map<std::pair<uint32_t, uint64_t>, Subscription*> of_topic_;
   DeletedTopics deleted_topics_;  // whose subscriptions are not all dropped yet
   // Its first element belongs to no topic. It keeps the table's memory while receives come and go.
   WaitingLine::Index with_waiting_{{{0, 0}, nullptr}};
   Adopted adopted_;  // not yet in use
+  absl::btree_map<int32_t, Restored> restored_;  // by queue, only within the last slice of AdoptInSlices()
+  std::deque<LeftPlace> left_places_;
   std::map<uint32_t, Adopted> kept_;  // the same of deleted topics that can come back, by id
   absl::AnyInvocable<index::QueueProgress(SubscribedQueue&)> copy_progress_;
   absl::btree_map<uint32_t, std::vector<int64_t>> arrivals_;  // by topic id: an offset for each queue; none: the oldest
@@ -287,6 +330,7 @@ class Consumers {
   Unread unread_;
   Lifetime life_{context_.env.shard};
   uint64_t last_id_ = 0;
+  uint64_t highest_sequence_ = 0;
   uint64_t first_sequence_ = 0;  // of new queues: copies of one that was dropped may still be on their way, and are then older
 };
 

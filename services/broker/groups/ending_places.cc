@@ -23,12 +23,17 @@ void Consumers::Drop(std::unique_ptr<Subscription> dropped, PlaceId id, Ended& e
   EndedPlace place{std::move(id), {}};
   for (const auto& queue : subscription.queues()) {
     flights += queue->progress.flights();
+    waiting_bytes_ -= std::exchange(queue->counted_bytes_, 0);
     if (!queue->writes.is_worth_keeping()) continue;
     place.queues.push_back(queue->writes.DeletionOf(queue->number));
     first_sequence_ = std::max(first_sequence_, place.queues.back().sequence);
   }
   if (flights > 0) ended.freed.emplace_back(subscription.group_key, flights);
   if (!place.queues.empty() && !kept_.contains(subscription.topic_id)) ended.forget.push_back(std::move(place));
+  Unlist(subscription, ended);
+}
+
+void Consumers::Unlist(Subscription& subscription, Ended& ended) {
   AddOut(subscription, -subscription.out_);
   ended.subscriptions.push_back(subscription.id);
   of_topic_.erase({subscription.topic_id, subscription.id});

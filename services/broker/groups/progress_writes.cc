@@ -6,7 +6,7 @@ namespace fulmar::broker {
 
 ProgressWrites ProgressWrites::ForNewProgress() const {
   ProgressWrites next = *this;
-  next.last_copied_ = next.whole_bytes_ = next.changes_bytes_ = 0;
+  next.was_copied_ = false;
   next.last_sink_ = Sink::kNone;
   next.marked_ = false;
   return next;
@@ -18,25 +18,17 @@ void ProgressWrites::ContinueFrom(const index::QueueProgress& adopted) {
   Keep();
 }
 
-uint64_t ProgressWrites::BeginCopy(Sink sink) {
+void ProgressWrites::BeginCopy(Sink sink) {
   marked_ = false;
   sent_ |= sink == Sink::kService;
-  return ++sequence_;
 }
 
-void ProgressWrites::EndCopyOfChanges(Sink sink, index::QueueProgress& copy) {
-  FULMAR_CHECK(last_sink_ == sink && was_copied(), "changes of progress follow no copy");
-  copy.changes_since = std::exchange(last_copied_, copy.sequence);
-  changes_bytes_ += index::MaxEncodedBytes(copy);
-  HasChangesIn(sink) = true;
-}
-
-void ProgressWrites::EndWholeCopy(Sink sink, index::QueueProgress& copy) {
-  copy.replaces_changes = std::exchange(HasChangesIn(sink), false);
-  whole_bytes_ = index::MaxEncodedBytes(copy);
-  changes_bytes_ = 0;
+void ProgressWrites::EndCopy(Sink sink, index::QueueProgress& copy) {
+  const bool has_changes = copy.changes_since != 0 || copy.whole_at != 0;
+  const bool had_changes = std::exchange(HasChangesIn(sink), has_changes);
+  if (!has_changes) copy.replaces_changes = had_changes;
   last_sink_ = sink;
-  last_copied_ = copy.sequence;
+  was_copied_ = true;
 }
 
 void ProgressWrites::NameRepeatedCopy(index::QueueProgress& copy) const {
@@ -45,7 +37,7 @@ void ProgressWrites::NameRepeatedCopy(index::QueueProgress& copy) const {
 }
 
 void ProgressWrites::DoubtLastCopy() {
-  MakeNextCopyWhole();
+  last_sink_ = Sink::kNone;
   changes_at_service_ = changes_in_log_ = true;
 }
 

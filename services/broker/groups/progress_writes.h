@@ -1,7 +1,6 @@
 #ifndef FULMAR_BROKER_GROUPS_PROGRESS_WRITES_H_
 #define FULMAR_BROKER_GROUPS_PROGRESS_WRITES_H_
 
-#include <cstddef>
 #include <cstdint>
 #include <utility>
 
@@ -24,14 +23,15 @@ class ProgressWrites {
   // Whether something has happened that the next leader must know: a chosen start, a delivery, or the end of a message.
   bool is_worth_keeping() const { return worth_keeping_; }
   // Whether it is worth keeping, yet nobody has a copy and no background write is due.
-  bool LacksFirstCopy() const { return worth_keeping_ && last_copied_ == 0 && confirmed_ == 0 && !in_background_; }
+  bool LacksFirstCopy() const { return worth_keeping_ && !was_copied_ && confirmed_ == 0 && !in_background_; }
   bool ServiceHasAny() const { return confirmed_ > 0; }
   bool ServiceHas(uint64_t sequence) const { return confirmed_ >= sequence; }
   bool IsNewerThan(uint64_t sequence) const { return sequence_ > sequence; }
   bool LastCopyIsInLog() const { return last_sink_ == Sink::kLog; }
 
-  // Any rule may ask for this, if it has changed something that a copy of the changes would leave out.
-  void MakeNextCopyWhole() { last_sink_ = Sink::kNone; }
+  // Any rule may ask for this, if it has changed something that a copy of the changes would leave out before format
+  // version 5.
+  void MakeNextCopyWhole() { wants_whole_ = true; }
   // Returns the state for progress that replaces this one. It goes on counting, and begins with a whole copy.
   ProgressWrites ForNewProgress() const;
 
@@ -57,13 +57,13 @@ class ProgressWrites {
   }
   void LeaveBackground() { in_background_ = false; }
 
-  // Returns the sequence of the copy that is being made.
-  uint64_t BeginCopy(Sink sink);
-  // Changes are written until together they are as large as the whole copy before them.
-  bool MayWriteChangesTo(Sink sink) const { return last_sink_ == sink && changes_bytes_ < whole_bytes_; }
-  // Both complete `copy`, which says which earlier copies it follows or replaces.
-  void EndCopyOfChanges(Sink sink, index::QueueProgress& copy);
-  void EndWholeCopy(Sink sink, index::QueueProgress& copy);
+  // A copy is being made, and gets its sequence from sequence().
+  void BeginCopy(Sink sink);
+  uint64_t& sequence() { return sequence_; }
+  // Whether the next copy into this sink may follow the last one.
+  bool MayGoOnIn(Sink sink, bool may_split) { return (!std::exchange(wants_whole_, false) || may_split) && last_sink_ == sink; }
+  // Completes `copy`, which says whether it replaces changes.
+  void EndCopy(Sink sink, index::QueueProgress& copy);
   // Completes a whole copy for the log that only repeats the last one, and so gets no sequence of its own.
   void NameRepeatedCopy(index::QueueProgress& copy) const;
   // The last copy may not have arrived.
@@ -73,18 +73,16 @@ class ProgressWrites {
   void Confirm(uint64_t sequence);
   void FindAtService(uint64_t sequence);
   bool ServiceLacksLastCopy() const { return sequence_ > confirmed_; }
-  bool was_copied() const { return last_copied_ != 0; }
+  bool was_copied() const { return was_copied_; }
   bool was_sent_to_service() const { return sent_; }
 
   bool& HasChangesIn(Sink sink) { return sink == Sink::kService ? changes_at_service_ : changes_in_log_; }
 
-  uint64_t sequence_ = 0;     // of the last copy, wherever it went
-  uint64_t confirmed_ = 0;    // of the last copy that the offset service has
-  uint64_t last_copied_ = 0;  // of the last copy that changes can follow
-  size_t whole_bytes_ = 0, changes_bytes_ = 0;
+  uint64_t sequence_ = 0;   // of the last copy, wherever it went
+  uint64_t confirmed_ = 0;  // of the last copy that the offset service has
   Sink last_sink_ = Sink::kNone;
   bool changes_at_service_ = false, changes_in_log_ = false;  // no whole copy has replaced them yet
-  bool worth_keeping_ = false;
+  bool worth_keeping_ = false, was_copied_ = false, wants_whole_ = false;
   bool marked_ = false, in_background_ = false;
   bool sent_ = false;  // since the claim
 };

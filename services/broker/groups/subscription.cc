@@ -21,9 +21,9 @@ int64_t NumberOf(const std::unique_ptr<SubscribedQueue>& queue) { return queue->
 }  // namespace
 
 SubscribedQueue::SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cursor,
-                                 std::unique_ptr<MessageGroups> in_order)
+                                 std::unique_ptr<MessageGroups> in_order, std::unique_ptr<GroupQueue> restored)
     : message_groups_(std::move(in_order)),
-      progress_(MakeProgress(of, cursor, message_groups_.get())),
+      progress_(restored != nullptr ? std::move(restored) : MakeProgress(of, cursor, message_groups_.get())),
       subscription(of),
       queue(its_queue),
       number(its_queue.id.queue),

@@ -1,7 +1,6 @@
 #include "services/broker/parts/adoption.h"
 
 #include <algorithm>
-#include <functional>
 #include <iterator>
 #include <utility>
 
@@ -30,11 +29,36 @@ void AddAsNewest(std::vector<index::QueueProgress> own, std::vector<index::Queue
   }
 }
 
+// The highest sequence of any changes, by queue.
+using LastChanges = absl::btree_map<int32_t, uint64_t>;
+
+// A leader that died may have left changes that do not count. Their sequences must not be used again, or they could
+// seem to follow a new copy.
+void SkipSequences(const PlaceId& place, const LastChanges& last_changes, std::vector<index::QueueProgress>& copies) {
+  if (last_changes.empty()) return;
+  absl::btree_map<int32_t, size_t> newest;
+  for (size_t i = 0; i < copies.size(); ++i) {
+    if (copies[i].deleted) continue;
+    size_t& at = newest.try_emplace(copies[i].queue, i).first->second;
+    if (copies[at].sequence < copies[i].sequence) at = i;
+  }
+  for (const auto& [queue, sequence] : last_changes) {
+    const auto at = newest.find(queue);
+    if (at == newest.end()) {
+      copies.push_back({.group = place.group, .topic_id = place.topic_id, .deleted = true, .sequence = sequence});
+      continue;
+    }
+    copies[at->second].sequence = std::max(copies[at->second].sequence, sequence);
+    copies[at->second].replaces_changes = true;
+  }
+}
+
 // The log's rows are ordered by queue first, so those of other broadcast clients lie between them. A queue is left out
-// if the log has only a whole copy of it, and `at_service` the same or a newer one.
-std::vector<index::QueueProgress> LoggedCopiesOf(const ShardState& state, const PlaceId& place,
-                                                 const std::vector<index::QueueProgress>& at_service) {
-  std::vector<index::QueueProgress> copies;
+// if `at_service` has the same or a newer copy.
+std::vector<ShardState::ProgressId> LoggedRowsOf(const ShardState& state, const PlaceId& place,
+                                                 const std::vector<index::QueueProgress>& at_service,
+                                                 LastChanges& last_changes) {
+  std::vector<ShardState::ProgressId> ids;
   const auto& rows = state.logged_progress();
   const auto first_in = [&](int32_t queue) {
     common::CountVisits(1);
@@ -42,21 +66,33 @@ std::vector<index::QueueProgress> LoggedCopiesOf(const ShardState& state, const 
   };
   auto row = first_in(0);
   while (row != rows.end() && row->first.group == place.group && row->first.queue.topic_id == place.topic_id) {
+    const int32_t queue = row->first.queue.queue;
     if (row->first.instance != place.instance) {
-      row = first_in(row->first.queue.queue + (row->first.instance > place.instance ? 1 : 0));
+      row = first_in(queue + (row->first.instance > place.instance ? 1 : 0));
       continue;
     }
-    const auto& [id, logged] = *row;
-    ++row;
-    const bool has_changes = id.changes != 0 || (row != rows.end() && row->first.changes != 0);
-    const index::QueueProgress* const other = FindQueue(at_service, id.queue.queue);
     common::CountVisits(1);
-    if (!has_changes && other != nullptr && !other->deleted && other->sequence >= logged.sequence) continue;
-    common::CountVisits(common::kVisitsPerLookUp);
-    absl::StatusOr<index::QueueProgress> copy = state.ReadLoggedProgress(id);
-    if (copy.ok()) copies.push_back(*std::move(copy));
+    const auto first = row++;
+    if (row != rows.end() && row->first.changes != 0)
+      row = rows.upper_bound({place.group, {place.topic_id, queue}, place.instance, UINT64_MAX});
+    const uint64_t changes = std::prev(row)->first.changes;
+    if (changes != 0) last_changes[queue] = std::max(last_changes[queue], changes);
+    const index::QueueProgress* const other = FindQueue(at_service, queue);
+    if (other != nullptr && !other->deleted && other->sequence >= std::max(first->second.sequence, changes)) continue;
+    for (auto wanted = first; wanted != row; ++wanted) ids.push_back(wanted->first);
   }
-  return copies;
+  return ids;
+}
+
+// Whether the log has more changes of the group than one step should read.
+bool HasLongChains(const ShardState& state, const std::string& group) {
+  constexpr int kMostChanges = 2;
+  const auto& rows = state.logged_progress();
+  int changes = 0;
+  for (auto row = rows.lower_bound({group, {}, "", 0}); row != rows.end() && row->first.group == group; ++row) {
+    if (row->first.changes != 0 && ++changes > kMostChanges) return true;
+  }
+  return false;
 }
 
 }  // namespace
@@ -82,8 +118,9 @@ void Adoption::AdoptAll(std::vector<index::QueueProgress> claimed) {
   rules_.progress.UseService();
   next_reader_ = 0;
   Slices::Run(context_, rules_.consumers.life(), common::Work::kGroups,
-              [this, term = context_.term, places = ClaimedPlaces(std::move(claimed))]() mutable {
-                return !phase_.Claims(term) || AdoptSome(places);
+              [this, term = context_.term, places = ClaimedPlaces(std::move(claimed)),
+               adopting = common::SlicedWork()]() mutable {
+                return !phase_.Claims(term) || AdoptSome(places, adopting);
               });
 }
 
@@ -96,13 +133,20 @@ void Adoption::Begin() {
   rules_.member_queues.Start();
 }
 
-bool Adoption::AdoptSome(ClaimedPlaces& places) {
+bool Adoption::AdoptSome(ClaimedPlaces& places, common::SlicedWork& adopting) {
   const common::SliceBudget budget;
-  if (!places.Sort(context_, own_progress_, budget)) return false;
-  const auto adopt = std::bind_front(&Adoption::Adopt, this);
-  ServeWaitingReaders([&](const std::string& group) { return places.AdoptGroup(group, adopt, budget); }, budget);
+  if (!places.Sort(context_, own_progress_, budget) || !adopting.Resume()) return false;
+  // A place that takes several slices spends the budget, so no other one is handed out in this step.
+  const auto adopt = [&](const PlaceId& place, std::vector<index::QueueProgress> claimed) {
+    FULMAR_CHECK(adopting.is_over(), "two places are adopted at a time");
+    adopting = Adopt(place, std::move(claimed));
+    adopting.Resume();
+  };
+  ServeWaitingReaders(
+      [&](const std::string& group) { return places.AdoptGroup(group, adopt, budget) && adopting.is_over(); }, budget);
   // This has a budget of its own, so that busy consumers cannot keep the other groups waiting for ever.
-  if (!places.AdoptAll(context_, adopt, common::SliceBudget())) return false;
+  if (!adopting.is_over() || !places.AdoptAll(context_, adopt, common::SliceBudget()) || !adopting.is_over())
+    return false;
   rules_.consumers.Adopt({});
   groups_read_.clear();
   is_current_.clear();
@@ -191,7 +235,8 @@ void Adoption::ReadGroup(const std::string& group) {
     }
     Begin();
     groups_read_.insert(group);
-    if (progress.ok() && rules_.history.Holds(*progress)) AdoptGroup(group, *std::move(progress));
+    if (progress.ok() && !HasLongChains(context_.state, group) && rules_.history.Holds(*progress))
+      AdoptGroup(group, *std::move(progress));
     go_on();
   };
   context_.env.progress.ReadGroup(context_.Self(), context_.term, group, context_.OnShard<Read>(std::move(on_read)));
@@ -200,18 +245,28 @@ void Adoption::ReadGroup(const std::string& group) {
 void Adoption::AdoptGroup(const std::string& group, std::vector<index::QueueProgress> claimed) {
   rules_.progress.AvoidService();
   for (auto& [place, copies] : ClaimedPlaces::OfGroup(context_.state, group, std::move(claimed)))
-    Adopt(place, std::move(copies));
+    Adopt(place, std::move(copies)).Finish();
 }
 
-void Adoption::Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed) {
-  if (place.topic_id == 0) return;  // it has notes, not progress
+common::SlicedWork Adoption::Adopt(PlaceId place, std::vector<index::QueueProgress> claimed) {
+  if (place.topic_id == 0) co_return;  // it has notes, not progress
   rules_.clients.ExpectAll(context_.NowMs());
   // A service with older data still has the progress of a deleted subscription, which would bring that back.
   const index::SubscriptionDefinition* const stored =
       context_.state.subscriptions().Find({place.group, place.topic_id});
   if (stored != nullptr && stored->removed) claimed.clear();
-  std::vector<index::QueueProgress> kept = index::MergeChanges(std::move(claimed));
-  std::vector<index::QueueProgress> logged = index::MergeChanges(LoggedCopiesOf(context_.state, place, kept));
+  LastChanges last_changes;
+  for (const index::QueueProgress& copy : claimed) {
+    if (copy.changes_since != 0) last_changes[copy.queue] = std::max(last_changes[copy.queue], copy.sequence);
+  }
+  std::vector<index::QueueProgress> kept = std::move(claimed), logged;
+  for (common::SlicedWork merge = index::MergeChangesInSlices(kept); !merge.Resume();) co_yield 0;
+  const std::vector<ShardState::ProgressId> rows = LoggedRowsOf(context_.state, place, kept, last_changes);
+  for (const ShardState::ProgressId& row : rows) {
+    if (auto copy = context_.state.ReadLoggedProgress(row); copy.ok()) logged.push_back(*std::move(copy));
+    co_yield common::kVisitsPerLookUp + (logged.empty() ? 0 : index::EntriesOf(logged.back()) / 8);
+  }
+  for (common::SlicedWork merge = index::MergeChangesInSlices(logged); !merge.Resume();) co_yield 0;
   for (index::QueueProgress& copy : logged) {
     const index::QueueProgress* const other = FindQueue(kept, copy.queue);
     if (other != nullptr && other->deleted) copy.sequence = std::max(copy.sequence, other->sequence + 1);
@@ -222,10 +277,12 @@ void Adoption::Adopt(const PlaceId& place, std::vector<index::QueueProgress> cla
   auto own = own_progress_.extract(place);
   const bool served_before = !own.empty();
   if (served_before) AddAsNewest(std::move(own.mapped()), kept);
-  if (!groups_read_.contains(place.group) || rules_.consumers.Find(place) == nullptr)
-    rules_.consumers.Adopt(std::move(kept));
+  SkipSequences(place, last_changes, kept);
+  if (!groups_read_.contains(place.group) || rules_.consumers.Find(place) == nullptr) {
+    for (common::SlicedWork work = rules_.consumers.AdoptInSlices(std::move(kept)); !work.Resume();) co_yield 0;
+  }
   Subscription* const subscription = rules_.consumers.Find(place);
-  if (subscription == nullptr) return;
+  if (subscription == nullptr) co_return;
   for (auto& queue : subscription->queues()) {
     common::CountVisits(1);
     const auto confirmed = at_service.find(queue->queue.id.queue);

@@ -63,8 +63,8 @@ class Adoption {
 
  private:
   void Begin();
-  // Does one slice. True: the shard serves.
-  bool AdoptSome(ClaimedPlaces& places);
+  // Does one slice. `adopting` is what is left of the last place that was handed out. True: the shard serves.
+  bool AdoptSome(ClaimedPlaces& places, common::SlicedWork& adopting);
   // Answers the calls that wait, in their order, for as long as `adopt` says that it has their group. False: some are
   // left.
   bool ServeWaitingReaders(absl::FunctionRef<bool(const std::string& group)> adopt, const common::SliceBudget& budget);
@@ -73,7 +73,7 @@ class Adoption {
   void AdoptGroup(const std::string& group, std::vector<index::QueueProgress> claimed);
   // Takes the progress of each of the place's queues into use: own_progress_, or else the newer of the claimed and the
   // logged one.
-  void Adopt(const PlaceId& place, std::vector<index::QueueProgress> claimed);
+  common::SlicedWork Adopt(PlaceId place, std::vector<index::QueueProgress> claimed);
 
   ShardContext& context_;
   ShardPhase& phase_;

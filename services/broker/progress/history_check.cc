@@ -1,6 +1,8 @@
 #include "services/broker/progress/history_check.h"
 
 #include <algorithm>
+#include <iterator>
+#include <span>
 #include <functional>
 #include <string>
 
@@ -191,15 +193,16 @@ absl::StatusOr<bool> HistoryCheck::Prepare(Pass& pass) {
   Progress some;
   for (; pass.checked < claimed.size(); ++pass.checked) {
     const index::QueueProgress& copy = claimed[pass.checked];
-    if (budget.spent() && (some.empty() || !continues(some.back(), copy))) break;
+    if (budget.spent()) break;
     common::CountVisits(1);
     if (index::IsLineage(copy)) continue;
     FULMAR_ASSIGN_OR_RETURN(const int64_t end, EndOf(pass, {copy.topic_id, copy.queue}, limit));
-    const bool is_alone =
-        copy.changes_since == 0 && (pass.checked + 1 == claimed.size() || !continues(copy, claimed[pass.checked + 1]));
-    if (is_alone && NeedsNoCut(end, reach, copy)) continue;  // as nearly all
-    common::CountVisits(3);
-    some.push_back(copy);
+    if (NeedsNoCut(end, reach, copy)) continue;  // as nearly all
+    size_t first = pass.checked;
+    while (first > 0 && continues(claimed[first - 1], copy)) --first;
+    while (pass.checked + 1 < claimed.size() && continues(copy, claimed[pass.checked + 1])) ++pass.checked;
+    common::CountVisits(3 * (pass.checked + 1 - first));
+    std::ranges::copy(std::span(claimed).subspan(first, pass.checked + 1 - first), std::back_inserter(some));
   }
   FULMAR_ASSIGN_OR_RETURN(const Progress corrections, Corrections(pass, std::move(some), limit, reach));
   pass.corrections.insert(pass.corrections.end(), corrections.begin(), corrections.end());

@@ -1,5 +1,7 @@
 #include "services/broker/progress/progress_copies.h"
 
+#include <algorithm>
+#include <iterator>
 #include <string>
 
 #include "services/broker/base/slices.h"
@@ -11,6 +13,10 @@ namespace {
 // About a millisecond of work, after which others get their turn.
 constexpr size_t kMaxCopiesInRecord = 256, kMaxBytesOfCopies = 1 << 20;
 constexpr absl::Duration kRefreshCopies = absl::Minutes(1), kCopyAgain = absl::Seconds(1);
+
+ShardState::ProgressId LoggedRowOf(const SubscribedQueue& queue, uint64_t changes) {
+  return {queue.subscription.group_name(), queue.queue.id, std::string(queue.subscription.client_id()), changes};
+}
 
 }  // namespace
 
@@ -95,19 +101,24 @@ void ProgressCopies::CopyNext() {
   std::vector<std::pair<uint64_t, size_t>> taken;
   for (size_t bytes = 0; !left_.empty() && copies.size() < kMaxCopiesInRecord && bytes < kMaxBytesOfCopies;
        left_.erase(left_.begin())) {
-    const auto [id, number] = *left_.begin();
-    const Subscription* const subscription = consumers_.Find(id);
-    if (subscription == nullptr || !LogLacks(subscription->queues().At(static_cast<int64_t>(number)))) continue;
-    bytes +=
-        copies
-            .emplace_back(index::Encode(flusher_.WholeCopyOf(subscription->queues().At(static_cast<int64_t>(number)))))
-            .size();
-    taken.emplace_back(id, number);
+    SubscribedQueue* const queue = Find(*left_.begin());
+    if (queue == nullptr || !LogLacks(*queue)) continue;
+    if (!LogHasChain(*queue)) queue->progress.EndChain(Chain::kPeriodic);
+    index::QueueProgress copy;
+    const SaveRest rest = flusher_.NextPeriodicCopyOf(*queue, copy);
+    bytes += copies.emplace_back(index::Encode(copy)).size();
+    taken.push_back(*left_.begin());
+    if (rest != SaveRest::kNothing) break;
   }
   copying_ = !copies.empty();
   if (!copying_) return;
   auto next = [this, taken = std::move(taken)](const absl::StatusOr<log::RecordPlace>& place) {
-    if (!place.ok()) left_.insert(taken.begin(), taken.end());
+    if (!place.ok()) {
+      left_.insert(taken.begin(), taken.end());
+      for (const auto& key : taken) {
+        if (SubscribedQueue* const queue = Find(key)) queue->progress.EndChain(Chain::kPeriodic);
+      }
+    }
     CopyAfter(place.ok() ? absl::ZeroDuration() : kCopyAgain);
   };
   // As a user's record, it leaves the last space of a full disk to acknowledgements.
@@ -120,10 +131,28 @@ bool ProgressCopies::LogLacks(const SubscribedQueue& queue) const {
   // After a copy of its own in the log, the flusher may add only what has changed since.
   if (!queue.writes.is_worth_keeping() || queue.writes.LastCopyIsInLog()) return false;
   if (of.group->deleting || of.topic->deleting) return false;
+  const CopyChain* const chain = queue.progress.FindChain(Chain::kPeriodic);
+  if (chain != nullptr && chain->is_under_way()) return true;
   const auto& logged = context_.state.logged_progress();
-  const auto copy =
-      logged.find({of.group_name(), queue.queue.id, of.instance == nullptr ? "" : of.instance->client_id, 0});
-  return copy == logged.end() || queue.writes.IsNewerThan(copy->second.sequence);
+  const auto whole = logged.find(LoggedRowOf(queue, 0));
+  if (whole == logged.end()) return true;
+  const uint64_t last = std::prev(logged.upper_bound(LoggedRowOf(queue, UINT64_MAX)))->second.sequence;
+  return queue.writes.IsNewerThan(std::max(whole->second.sequence, last));
+}
+
+// Retention removes the copies that the offset service has too.
+bool ProgressCopies::LogHasChain(const SubscribedQueue& queue) const {
+  const CopyChain* const chain = queue.progress.FindChain(Chain::kPeriodic);
+  if (chain == nullptr || chain->is_under_way()) return true;
+  const auto& logged = context_.state.logged_progress();
+  const auto whole = logged.find(LoggedRowOf(queue, 0));
+  return whole != logged.end() && whole->second.sequence == chain->base &&
+         std::distance(logged.upper_bound(LoggedRowOf(queue, chain->base)), logged.upper_bound(LoggedRowOf(queue, chain->last))) ==
+             chain->changes;
+}
+
+SubscribedQueue* ProgressCopies::Find(std::pair<uint64_t, size_t> key) const {
+  return QueueIn(consumers_.Find(key.first), static_cast<int64_t>(key.second));
 }
 
 }  // namespace fulmar::broker

@@ -18,7 +18,7 @@ namespace fulmar::broker {
 // - in any case what a loss of the offset service's data must not undo: resets, the places for which a topic keeps
 //   unconsumed messages, and those that no stored subscription would bring back.
 // A copy has the sequence of the last write to the offset service, and therefore counts only at a claim that finds the
-// service without that.
+// service without that. Large progress has a chain of its own instead, so its copies are changes too.
 // Borrows: everything given. Threads: the shard's.
 class ProgressCopies {
  public:
@@ -43,6 +43,9 @@ class ProgressCopies {
   void CopyAfter(absl::Duration pause);
   void CopyNext();
   bool LogLacks(const SubscribedQueue& queue) const;
+  // Whether the log still has all copies that the next periodic one would follow.
+  bool LogHasChain(const SubscribedQueue& queue) const;
+  SubscribedQueue* Find(std::pair<uint64_t, size_t> key) const;
 
   ShardContext& context_;
   Consumers& consumers_;

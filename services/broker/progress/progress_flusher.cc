@@ -7,6 +7,7 @@
 #include "services/broker/groups/fallbacks.h"
 #include "services/broker/state/records.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/format_version.h"
 #include "services/common/monitoring/log.h"
 #include "absl/strings/str_cat.h"
 #include "services/index/deleted.h"
@@ -107,7 +108,7 @@ void ProgressFlusher::Clear(const absl::Status& why) {
   common::Discard(changed_, context_.env.reader);
   common::Discard(lacking_, context_.env.reader);
   in_write_ = {};
-  writing_ = away_ = logging_ = false;
+  writing_ = away_ = logging_ = logs_parts_ = false;
   unanswered_by_log_ = 0;
   ++epoch_;
   ++log_epoch_;
@@ -162,17 +163,18 @@ void ProgressFlusher::OnTimer() {
   WriteToService();
 }
 
-void ProgressFlusher::SaveWhole(SubscribedQueue& queue, index::QueueProgress& entry) const {
+SaveRules ProgressFlusher::RulesOfSaving() const {
+  return {.wall_minus_steady = context_.WallMinusSteady(),
+          .part_size = context_.options.progress_part_size,
+          .may_split = context_.state.format_version() >= kFormatWithSafeDefaults};
+}
+
+void ProgressFlusher::SaveMembers(SubscribedQueue& queue, index::QueueProgress& entry) const {
   if (ChannelQueue* const channels = queue.progress.channels()) {
     std::vector<ChannelRow> rows;
     channels->TakeRows([&rows](ChannelRow row) { rows.push_back(std::move(row)); });
     consumers_.channel_writes().Write(std::move(rows));
   }
-  queue.progress.Save(context_.WallMinusSteady(), entry);
-  SaveMembers(queue, entry);
-}
-
-void ProgressFlusher::SaveMembers(SubscribedQueue& queue, index::QueueProgress& entry) const {
   if (audits_are_on) queue.Audit();
   CheckBalance(context_, queue);
   entry.counts = queue.progress.counts();
@@ -210,8 +212,22 @@ index::QueueProgress ProgressFlusher::WholeCopyOf(SubscribedQueue& queue) const 
   index::QueueProgress entry;
   Name(queue, entry);
   queue.writes.NameRepeatedCopy(entry);
-  SaveWhole(queue, entry);
+  SaveMembers(queue, entry);
+  queue.progress.Save(context_.WallMinusSteady(), entry);
   return entry;
+}
+
+SaveRest ProgressFlusher::NextPeriodicCopyOf(SubscribedQueue& queue, index::QueueProgress& entry) const {
+  const SaveRules rules = RulesOfSaving();
+  if (!queue.progress.NeedsParts(rules)) {
+    queue.progress.EndChain(Chain::kPeriodic);
+    entry = WholeCopyOf(queue);
+    return SaveRest::kNothing;
+  }
+  Name(queue, entry);
+  SaveMembers(queue, entry);
+  queue.writes.HasChangesIn(Sink::kLog) = true;
+  return queue.progress.SaveNext(Chain::kPeriodic, rules, queue.writes.sequence(), entry);
 }
 
 void ProgressFlusher::CopyAll(absl::AnyInvocable<void() &&> done) {
@@ -243,26 +259,38 @@ ProgressFlusher::Copies ProgressFlusher::TakeCopies() {
   return std::move(std::exchange(copying_, std::nullopt)->copies);
 }
 
-void ProgressFlusher::Save(SubscribedQueue& queue, Sink sink, index::QueueProgress& entry) {
-  const absl::Duration wall_minus_steady = context_.WallMinusSteady();
+SaveRest ProgressFlusher::Save(SubscribedQueue& queue, Sink sink, index::QueueProgress& entry) {
   Name(queue, entry);
   if (BroadcastInstances::Instance* const instance = queue.subscription.instance; instance != nullptr) instance->saved_ms = instance->seen_ms;
-  entry.sequence = queue.writes.BeginCopy(sink);
+  queue.writes.BeginCopy(sink);
   Outdate(queue.subscription);
   queue.fallbacks.Update(context_, queue);
   if (!queue.writes.was_copied()) on_first_write_(queue);
-  if (away_ && sink == Sink::kService) {  // an attempt, beside the copies that go to the log
+  SaveMembers(queue, entry);
+  if (away_ && sink == Sink::kService) {
+    SaveAttempt(queue, entry);
+    return SaveRest::kNothing;
+  }
+  const SaveRules rules = RulesOfSaving();
+  if (!queue.writes.MayGoOnIn(sink, rules.may_split)) queue.progress.EndChain(Chain::kFlushed);
+  if (sink == Sink::kLog) queue.progress.EndChain(Chain::kPeriodic);
+  const SaveRest rest = queue.progress.SaveNext(Chain::kFlushed, rules, queue.writes.sequence(), entry);
+  queue.writes.EndCopy(sink, entry);
+  if (rest == SaveRest::kLater) MarkInBackground(queue);
+  return rest;
+}
+
+void ProgressFlusher::SaveAttempt(SubscribedQueue& queue, index::QueueProgress& entry) {
+  entry.sequence = ++queue.writes.sequence();
+  const CopyChain* const chain = queue.progress.FindChain(Chain::kFlushed);
+  if (!queue.progress.NeedsParts(RulesOfSaving()) && (chain == nullptr || !chain->is_under_way())) {
     entry.replaces_changes = true;
-    return SaveWhole(queue, entry);
+    return queue.progress.Save(context_.WallMinusSteady(), entry);
   }
-  if (queue.writes.MayWriteChangesTo(sink) && queue.progress.SaveChanges(wall_minus_steady, entry)) {
-    SaveMembers(queue, entry);
-    queue.writes.EndCopyOfChanges(sink, entry);
-  } else {
-    SaveWhole(queue, entry);
-    queue.progress.NoteChanges();
-    queue.writes.EndWholeCopy(sink, entry);
-  }
+  // This part follows nothing and says nothing. If the service takes it, the next round brings the progress.
+  entry.changes_since = entry.sequence;
+  entry.part = index::Part::kNotLast;
+  queue.writes.HasChangesIn(Sink::kService) = true;
 }
 
 void ProgressFlusher::CopiesLost(const std::vector<Written>& written) {
@@ -274,7 +302,7 @@ void ProgressFlusher::CopiesLost(const std::vector<Written>& written) {
 ProgressFlusher::Piece ProgressFlusher::TakePiece(Round& round, Sink sink) {
   Piece piece;
   size_t bytes = 0;
-  while (!round.empty() && piece.entries.size() < kMaxPieceEntries && bytes < kMaxPieceBytes) {
+  while (!round.empty() && !piece.ends_in_part && piece.entries.size() < kMaxPieceEntries && bytes < kMaxPieceBytes) {
     if (!round.deleted.empty()) {
       bytes += index::MaxEncodedBytes(piece.entries.emplace_back(TakeDeletion(round.deleted)));
       continue;
@@ -285,18 +313,23 @@ ProgressFlusher::Piece ProgressFlusher::TakePiece(Round& round, Sink sink) {
     // What was deleted goes first: a group that was made again at once has new progress under the same name.
     const bool may_follow_deletion = queue != nullptr && sink == Sink::kService && background_.has_deletions();
     if (may_follow_deletion && background_.TakeDeletionsOf(queue->subscription.place(), round.deleted)) continue;
-    keys.erase(keys.begin());
-    if (queue == nullptr) continue;  // its topic or group was deleted
+    if (queue == nullptr) {  // its topic or group was deleted
+      keys.erase(keys.begin());
+      continue;
+    }
     index::QueueProgress& entry = piece.entries.emplace_back();
-    Save(*queue, sink, entry);
+    piece.ends_in_part = Save(*queue, sink, entry) == SaveRest::kNow;
+    if (!piece.ends_in_part) keys.erase(key);
+    consumers_.NoteSequence(entry.sequence);
     bytes += index::MaxEncodedBytes(entry);
-    piece.written.push_back({key, entry.sequence});
+    piece.written.push_back({key, std::max(entry.sequence, entry.whole_at), !piece.ends_in_part && entry.part != index::Part::kNotLast});
     if (&keys == &round.changed) piece.fresh.insert(key);
   }
   return piece;
 }
 
 void ProgressFlusher::WriteToService() {
+  if (logs_parts_ && !away_) return;  // The end of the round into the log arms the next.
   if (round_.empty()) {
     round_.deleted = background_.TakeDeletions();
     if (!away_) {  // else what changes goes to the log, whatever becomes of this attempt
@@ -364,6 +397,7 @@ void ProgressFlusher::OnServiceAnswer(uint64_t epoch, const absl::Status& status
   if (status.ok()) {
     context_.observer().OnProgressWritten(ShardObserver::ProgressResult::kStored, took, in_write_.entries.size());
     for (const Written& written : in_write_.written) {
+      if (!written.is_complete) continue;
       lacking_.erase(written.key);
       if (SubscribedQueue* queue = Find(written.key); queue != nullptr) {
         queue->writes.Confirm(written.sequence);
@@ -428,7 +462,7 @@ void ProgressFlusher::GoAway(const absl::Status& why) {
   for (const Written& written : in_write_.written) lacking_.insert(written.key);
   if (!away_) CopiesLost(in_write_.written);
   // Changes mean nothing without the copy before them, which the log does not have.
-  const bool whole = std::none_of(in_write_.entries.begin(), in_write_.entries.end(), [](const auto& entry) { return entry.changes_since != 0; });
+  const bool whole = std::none_of(in_write_.entries.begin(), in_write_.entries.end(), [](const auto& entry) { return entry.changes_since != 0 || entry.whole_at != 0; });
   if (!away_) FULMAR_LOG(kWarn, "offset_service_away", {{"shard", context_.options.name}, {"error", why}});
   if (!away_ && whole && !in_write_.fresh.empty()) {
     // As it was when it was sent: it may still arrive there, and the log then has the same.
@@ -498,18 +532,26 @@ void ProgressFlusher::WriteNextToLog() {
   Piece piece = TakePiece(log_round_, Sink::kLog);
   for (const Written& written : piece.written) lacking_.insert(written.key);
   logging_ = !log_round_.empty();
+  logs_parts_ = piece.ends_in_part;
   std::vector<DoneStatus> waiting;
   if (!logging_) waiting = std::exchange(log_round_.waiting, {});
   AppendToLog(piece.entries, std::move(piece.fresh), [this, written = std::move(piece.written), epoch = log_epoch_, logged = logged_,
-                              waiting = std::move(waiting)](const absl::Status& status) mutable {
+                              ends_in_part = piece.ends_in_part, waiting = std::move(waiting)](const absl::Status& status) mutable {
     if (!status.ok() && epoch == log_epoch_) CopiesLost(written);
     logged->Update(status);
     AnswerAll(std::move(waiting), *logged);
+    if (!ends_in_part || epoch != log_epoch_) return;
+    if (!status.ok()) log_round_.changed.erase(written.back().key);  // It begins again with the next round.
+    PostNextToLog();
   });
   if (!logging_) {
     if (!changed_.empty() || !waiting_.empty() || !away_) Arm();  // the service may be back by now
     return;
   }
+  if (!piece.ends_in_part) PostNextToLog();
+}
+
+void ProgressFlusher::PostNextToLog() {
   context_.Post([this, epoch = log_epoch_] {
     if (epoch == log_epoch_) WriteNextToLog();
   });
@@ -531,7 +573,7 @@ void ProgressFlusher::AppendToLog(const std::vector<index::QueueProgress>& entri
                            changed_.merge(fresh);
                            Arm();
                          }
-                         if (place.ok() && write == log_writes_) log_since_ = absl::InfiniteDuration();
+                         if (place.ok() && write == log_writes_ && !logs_parts_) log_since_ = absl::InfiniteDuration();
                          std::move(done)(place.ok() ? absl::OkStatus() : errors::HaNotAvailable(place.status().message()));
                        });
 }

@@ -18,8 +18,8 @@
 namespace fulmar::broker {
 
 // Carries progress to the offset service: all changed queues twice per flush interval, in pieces of bounded size, one write at a time (so
-// that writes cannot overtake each other). Of a queue that has much in flight only what changed is written, until these copies together are as
-// large as the whole one before them, which the next whole one replaces. While the service is away, what changes goes into the shard's
+// that writes cannot overtake each other). Of a queue that has much in flight only what changed is written, and a whole copy goes in parts
+// (queue/copy_chain.h). While the service is away, what changes goes into the shard's
 // own log at the same pace, and everything the service lacks is offered to it again and again, with growing pauses.
 // What no client waits for goes along in portions (BackgroundWrites).
 //
@@ -59,6 +59,8 @@ class ProgressFlusher {
   bool Behind() const;
   // The progress as it is now, under the sequence of its last write.
   index::QueueProgress WholeCopyOf(SubscribedQueue& queue) const;
+  // The same for the shard's log, unless that would need parts: then it makes the next copy of Chain::kPeriodic.
+  SaveRest NextPeriodicCopyOf(SubscribedQueue& queue, index::QueueProgress& entry) const;
   // Makes such a copy of all progress that is worth keeping, in slices, and then calls `done`. Nothing happens if that is under way.
   void CopyAll(absl::AnyInvocable<void() &&> done);
   // Within `done`: the copies by place, with what has changed meanwhile.
@@ -76,6 +78,7 @@ class ProgressFlusher {
   struct Written {
     QueueKey key;
     uint64_t sequence;
+    bool is_complete;  // Otherwise the copy counts only with later ones.
   };
   // What was to be written when a round began and has not been taken by one of its pieces.
   struct Round {
@@ -88,6 +91,7 @@ class ProgressFlusher {
     std::vector<index::QueueProgress> entries;
     std::vector<Written> written;
     absl::btree_set<QueueKey> fresh;  // of those, the ones that were changed, and are not in the log
+    bool ends_in_part = false;        // The round has the rest of the last queue.
   };
   struct Copying {
     Copies copies;
@@ -104,9 +108,12 @@ class ProgressFlusher {
   void OnTimer();
   // As much as a piece may hold.
   Piece TakePiece(Round& round, Sink sink);
-  void Save(SubscribedQueue& queue, Sink sink, index::QueueProgress& entry);
+  SaveRules RulesOfSaving() const;
+  SaveRest Save(SubscribedQueue& queue, Sink sink, index::QueueProgress& entry);
+  // For an attempt at the service, beside the copies that go to the log.
+  void SaveAttempt(SubscribedQueue& queue, index::QueueProgress& entry);
   void Name(const SubscribedQueue& queue, index::QueueProgress& entry) const;
-  void SaveWhole(SubscribedQueue& queue, index::QueueProgress& entry) const;
+  // Saves everything but the offsets.
   void SaveMembers(SubscribedQueue& queue, index::QueueProgress& entry) const;
   // A copy may not have arrived: the next one is whole.
   void CopiesLost(const std::vector<Written>& written);
@@ -115,6 +122,7 @@ class ProgressFlusher {
   void NoteReachAndSend();
   void Send();
   void WriteNextToLog();
+  void PostNextToLog();
   // What is left of the round waits as if it had never begun.
   void EndRound();
   void OnServiceAnswer(uint64_t epoch, const absl::Status& status);
@@ -150,6 +158,7 @@ class ProgressFlusher {
   Piece in_write_;                      // that write
   Round round_;                         // what follows it
   bool logging_ = false;                // a round into the log is under way
+  bool logs_parts_ = false;             // It is between two parts of a queue, whose chain the service must not take away.
   Round log_round_;                     // what is left of it
   uint64_t log_epoch_ = 0;              // posted steps of older ones do nothing
   std::shared_ptr<absl::Status> logged_;  // what became of its records so far

@@ -70,8 +70,9 @@ BroadcastInstances::Gone BroadcastInstances::TakeGone(int64_t now_ms, Question i
   return gone;
 }
 
-void BroadcastInstances::RemoveGroup(std::string_view group) {
-  if (const auto found = groups_.find(group); found != groups_.end()) groups_.erase(found);
+BroadcastInstances::OfGroup BroadcastInstances::RemoveGroup(std::string_view group) {
+  const auto found = groups_.find(group);
+  return found == groups_.end() ? OfGroup() : std::move(groups_.extract(found).mapped());
 }
 
 void BroadcastInstances::ForEachOf(std::string_view group, absl::FunctionRef<void(Instance&)> visit) {

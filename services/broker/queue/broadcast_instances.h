@@ -54,15 +54,15 @@ class BroadcastInstances {
   using Gone = std::vector<std::pair<std::string, Instance>>;
   using Question = absl::FunctionRef<bool(const std::string& group, const Instance&)>;
   Gone TakeGone(int64_t now_ms, Question is_here, Question has_place);
-  void RemoveGroup(std::string_view group);
+  // The instances live on in the result.
+  using OfGroup = absl::btree_map<uint64_t, std::unique_ptr<Instance>>;
+  OfGroup RemoveGroup(std::string_view group);
   void Clear() { groups_.clear(); }
 
   void ForEachOf(std::string_view group, absl::FunctionRef<void(Instance&)> visit);
   void ForEach(absl::FunctionRef<void(const std::string& group, Instance&)> visit);
 
  private:
-  using OfGroup = absl::btree_map<uint64_t, std::unique_ptr<Instance>>;
-
   const Limits limits_;
   absl::btree_map<std::string, OfGroup> groups_;
 };

@@ -251,9 +251,10 @@ void ChannelQueue::Save(absl::Duration /*wall_minus_steady*/, index::QueueProgre
   out.cursor = floor();
 }
 
-void ChannelQueue::Restore(const index::QueueProgress& progress, const RestoreTimes& /*times*/) {
+common::SlicedWork ChannelQueue::RestoreInSlices(const index::QueueProgress& progress, RestoreTimes /*times*/) {
   ResetTo(index::LowestOpen(progress));
   MoveFront();
+  co_return;
 }
 
 // The messages and the positions in them are gone already, so this counts the unread ones that are left.

@@ -113,7 +113,7 @@ class ChannelQueue final : public OrderedQueue {
   // The store must forget all positions at the same time.
   void ResetTo(int64_t cursor) override;
   void Save(absl::Duration wall_minus_steady, index::QueueProgress& out) const override;
-  void Restore(const index::QueueProgress& progress, const RestoreTimes& times) override;
+  common::SlicedWork RestoreInSlices(const index::QueueProgress& progress, RestoreTimes times) override;
   void Audit(int64_t end) const override;
 
  private:
@@ -135,6 +135,7 @@ class ChannelQueue final : public OrderedQueue {
   void OnNewHead(uint64_t line) override { LookAt(line, *FindChannel(line)); }
   void OnFlightChanged(int64_t offset) override { NoteChange(Find(offset)->group); }
   void OnReady(int64_t offset, bool ready) override;
+  int64_t SavedSize() const override { return 0; }  // Its rows are its changes.
 
   void MoveFront();
   void PassUnread(int64_t end);

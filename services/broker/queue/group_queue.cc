@@ -7,12 +7,15 @@
 #include "services/common/base/status.h"
 
 namespace fulmar::broker {
-namespace {
 
-// Below, a whole copy is some 10 KiB at most, and noting would cost more than it saves.
-constexpr size_t kNotedFrom = 1000;
-
-}  // namespace
+template <class Visit>
+void GroupQueue::ForEachActive(Visit visit) const {
+  const auto is_active = [](const Flight& flight) {
+    if (flight.state == Flight::State::kWaiting) return flight.attempt == 0;
+    return flight.state == Flight::State::kHeld || !flight.nacked || flight.auto_renew || flight.excused;
+  };
+  flights_.ForEachActive(is_active, visit);
+}
 
 inline Flight& GroupQueue::Held(int64_t offset) {
   Flight* const flight = flights_.Find(offset);
@@ -53,6 +56,7 @@ std::optional<int64_t> GroupQueue::NextReady() const {
   if (was_left) flight.until_ms -= flight.given_ms;  // A copy that is saved meanwhile must not hide it from the next leader.
   flight.state = Flight::State::kHeld;
   flight.hold = last_hold_;
+  if (flight.was_delivered()) NoteFlightUnsaved(offset);
   if (offset == next_new_) ++next_new_;
   return last_hold_;
 }
@@ -65,6 +69,7 @@ bool GroupQueue::IsWaiting(int64_t offset, uint32_t hold) const {
 void GroupQueue::CountEarlier(int64_t offset, int32_t attempts) {
   Flight& flight = Held(offset);
   flight.attempt = std::max(flight.attempt, attempts);
+  NoteFlightUnsaved(offset);
 }
 
 [[gnu::flatten]] const Flight& GroupQueue::Deliver(int64_t offset, const Delivery& delivery) {
@@ -187,7 +192,7 @@ void GroupQueue::MarkRunDone(int64_t begin, int64_t end, index::Outcome how) {
   const int64_t before = DoneInAll();
   cursor_.MarkRunDone(begin, end);
   tally().counts.ended[how] += DoneInAll() - before;
-  changed_ = nullptr;
+  NoteDone({begin, cursor_.NextOpen(begin)});
 }
 
 bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
@@ -199,7 +204,7 @@ bool GroupQueue::Return(int64_t offset, uint32_t serial, int64_t now_ms) {
 
 void GroupQueue::TakeBack(int64_t offset, Flight& flight, int64_t now_ms) {
   ClearTime(offset, flight);
-  flight.state = Flight::State::kWaiting;
+  flights_[offset].state = Flight::State::kWaiting;  // It may be active again.
   flight.auto_renew = flight.acked = flight.paused = false;
   flight.suspect = flight.alone;
   if (!flight.untried && flight.attempt > 0) --flight.attempt;
@@ -276,7 +281,7 @@ void GroupQueue::Keep(int64_t offset, int32_t attempt, const Delivery& to) {
 
 void GroupQueue::OnTime(int64_t now_ms,
                         absl::FunctionRef<std::optional<int64_t>(int64_t offset, Flight&)> decide) {
-  while (!times_.empty() && times_.first_ms() <= now_ms) {
+  for (int left = kMostDueAtOnce; left > 0 && !times_.empty() && times_.first_ms() <= now_ms; --left) {
     const int64_t offset = times_.first_offset();
     times_.Erase(times_.first_ms(), offset);
     Flight& flight = *flights_.Find(offset);
@@ -287,6 +292,7 @@ void GroupQueue::OnTime(int64_t now_ms,
       Changed(offset);
       times_.Add(*later, offset);
     } else {
+      if (CountsAsOut(flight) || flight.paused || flight.acked) NoteFlightUnsaved(offset);
       if (CountsAsOut(flight) || flight.paused) {
         if (CountsAsOut(flight)) --out_;
         flight.untried = !flight.acked && (std::exchange(flight.paused, false) || flight.passed_over || flight.excused || !IsNext(offset));
@@ -308,7 +314,7 @@ int64_t GroupQueue::GiveBack(absl::FunctionRef<bool(uint64_t client)> gone, int6
 
 int64_t GroupQueue::GiveBackIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms, absl::FunctionRef<int64_t(Flight&)> end_ms) {
   int64_t given = 0;
-  flights_.ForEach([&](int64_t offset, Flight& flight) {
+  ForEachActive([&](int64_t offset, Flight& flight) {
     if (flight.state != Flight::State::kOut || !(flight.auto_renew || flight.excused) || !ends(flight)) return;
     flight.auto_renew = false;
     ++given;
@@ -325,27 +331,27 @@ int64_t GroupQueue::GiveBackIf(absl::FunctionRef<bool(const Flight&)> ends, int6
 
 int64_t GroupQueue::ReturnIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms) {
   int64_t returned = 0;
-  flights_.ForEach([&](int64_t offset, const Flight& flight) {
+  ForEachActive([&](int64_t offset, const Flight& flight) {
     if ((flight.auto_renew || flight.excused) && !flight.ready && ends(flight)) returned += Return(offset, flight.serial, now_ms);
   });
   return returned;
 }
 
 void GroupQueue::ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const {
-  flights_.ForEach([&](int64_t, const Flight& flight) {
+  ForEachActive([&](int64_t, const Flight& flight) {
     if (CountsAsOut(flight)) visit(flight);
   });
 }
 
 int64_t GroupQueue::CountLeftUntried() const {
   int64_t count = 0;
-  flights_.ForEach([&count](int64_t, const Flight& flight) { count += flight.attempt == 0 && flight.state == Flight::State::kWaiting ? 1 : 0; });
+  ForEachActive([&count](int64_t, const Flight& flight) { count += flight.attempt == 0 && flight.state == Flight::State::kWaiting ? 1 : 0; });
   return count;
 }
 
 bool GroupQueue::Doubt(absl::FunctionRef<bool(const Flight&)> in_doubt) {
   bool any = false;
-  flights_.ForEach([&](int64_t offset, Flight& flight) {
+  ForEachActive([&](int64_t offset, Flight& flight) {
     if (flight.in_doubt || flight.state != Flight::State::kOut || !in_doubt(flight)) return;
     flight.in_doubt = true;
     if (!DeliveredBatches::IsReceived(flight.batch)) return;
@@ -358,7 +364,7 @@ bool GroupQueue::Doubt(absl::FunctionRef<bool(const Flight&)> in_doubt) {
 
 bool GroupQueue::NoteReceived(absl::FunctionRef<bool(const Flight&)> received) {
   bool any = false;
-  flights_.ForEach([&](int64_t offset, Flight& flight) {
+  ForEachActive([&](int64_t offset, Flight& flight) {
     if (!flight.auto_renew || flight.in_doubt || flight.state != Flight::State::kOut) return;
     if (flight.batch == 0 || DeliveredBatches::IsReceived(flight.batch) || !received(flight)) return;
     flight.batch = DeliveredBatches::Received(flight.batch);
@@ -370,7 +376,7 @@ bool GroupQueue::NoteReceived(absl::FunctionRef<bool(const Flight&)> received) {
 
 void GroupQueue::ResetTo(int64_t cursor) {
   ++resets_;
-  changed_ = nullptr;
+  chains_ = nullptr;
   cursor_.Reset(cursor);
   flights_.Clear();
   times_.Clear();
@@ -418,50 +424,11 @@ index::InFlight GroupQueue::Saved(int64_t offset, const Flight& flight, absl::Du
 
 void GroupQueue::Changed(int64_t offset) {
   if (follows_flights_) return OnFlightChanged(offset);
-  if (changed_ == nullptr) return;
-  if (changed_->size() < flights_.size()) return changed_->push_back(offset);
-  changed_ = nullptr;
+  NoteFlightUnsaved(offset);
 }
 
 void GroupQueue::RunChanged(int64_t begin, int64_t end) {
-  for (; begin < end && changed_ != nullptr; ++begin) Changed(begin);
-}
-
-void GroupQueue::NoteChanges() {
-  const bool notes = flights_.size() >= kNotedFrom && ordered() == nullptr;
-  changed_ = notes ? std::make_unique<std::vector<int64_t>>() : nullptr;
-}
-
-bool GroupQueue::SaveChanges(absl::Duration wall_minus_steady, index::QueueProgress& out) {
-  if (changed_ == nullptr || changed_->size() > flights_.size() / 2) return false;
-  std::sort(changed_->begin(), changed_->end());
-  changed_->erase(std::unique(changed_->begin(), changed_->end()), changed_->end());
-  out.cursor = cursor_.cursor();
-  for (const int64_t offset : *changed_) {
-    if (offset < out.cursor) continue;
-    const Flight* const flight = Find(offset);
-    if (cursor_.Done(offset)) {
-      if (!out.acked.empty() && out.acked.back().end == offset) ++out.acked.back().end;
-      else out.acked.push_back({offset, offset + 1});
-    } else if (flight != nullptr && (WasDelivered(*flight) || flight->acked)) {
-      out.in_flight.push_back(Saved(offset, *flight, wall_minus_steady));
-    } else {
-      out.open.push_back(offset);
-    }
-  }
-  changed_->clear();
-  return true;
-}
-
-void GroupQueue::Restore(const index::QueueProgress& progress, const RestoreTimes& times) {
-  // The group was ordered when it was saved: everything from its first open message on comes again.
-  if (progress.ordered) return ResetTo(index::LowestOpen(progress));
-  ResetTo(progress.cursor);
-  cursor_.Reset(progress.cursor, progress.acked);
-  next_new_ = cursor_.cursor();
-  for (const index::InFlight& saved : progress.in_flight) {
-    if (!cursor_.Done(saved.offset)) AddRestored(saved, times, flights_[saved.offset]);
-  }
+  for (; begin < end && chains_ != nullptr; ++begin) NoteInChains(begin);
 }
 
 void GroupQueue::AddRestored(const index::InFlight& saved, const RestoreTimes& times, Flight& flight) {
@@ -500,7 +467,7 @@ bool GroupQueue::IsOutAt(uint64_t client) const {
 
 bool GroupQueue::HasHeld() const {
   bool has = false;
-  if (busy() > out_) flights_.ForEach([&](int64_t, const Flight& flight) { has = has || (flight.state == Flight::State::kHeld && !flight.acked); });
+  if (busy() > out_) ForEachActive([&](int64_t, const Flight& flight) { has = has || (flight.state == Flight::State::kHeld && !flight.acked); });
   return has;
 }
 

@@ -1,6 +1,7 @@
 #ifndef FULMAR_BROKER_QUEUE_GROUP_QUEUE_H_
 #define FULMAR_BROKER_QUEUE_GROUP_QUEUE_H_
 
+#include <array>
 #include <cstdint>
 #include <iterator>
 #include <memory>
@@ -12,10 +13,12 @@
 #include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
 #include "absl/time/time.h"
+#include "services/broker/queue/copy_chain.h"
 #include "services/broker/queue/due_times.h"
 #include "services/broker/queue/offset_map.h"
 #include "services/broker/queue/passed_over.h"
 #include "services/broker/queue/queue_cursor.h"
+#include "services/common/threads/sliced_work.h"
 #include "services/index/progress.h"
 
 namespace fulmar::broker {
@@ -156,6 +159,8 @@ class GroupQueue {
   // ---- time
   // Calls `decide` for each flight whose time has come; a time in the future postpones it, nothing makes it ready. The attempt does not count
   // while an earlier message of its message group is open: consumers stop there, and nobody may have tried this one.
+  // It stops after kMostDueAtOnce flights, and next_time_ms() then lies in the past.
+  static constexpr int kMostDueAtOnce = 2048;
   void OnTime(int64_t now_ms, absl::FunctionRef<std::optional<int64_t>(int64_t offset, Flight&)> decide);
   // When the next flight's time comes.
   std::optional<int64_t> next_time_ms() const;
@@ -166,7 +171,7 @@ class GroupQueue {
   int64_t ReturnIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms);
   // Visits those that are with a client now.
   void ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const;
-  // How many wait that nobody has had yet, because they were left for another member. It looks at every flight.
+  // How many wait that nobody has had yet, because they were left for another member.
   int64_t CountLeftUntried() const;
   // Deliveries that may not have reached their client. True: the progress said that one had.
   bool Doubt(absl::FunctionRef<bool(const Flight&)> in_doubt);
@@ -216,11 +221,14 @@ class GroupQueue {
   // ---- keeping
   // Times as the wall clock shows them: `wall_minus_steady` is Now() - Steady().
   virtual void Save(absl::Duration wall_minus_steady, index::QueueProgress& out) const;
-  // A queue with much in flight notes what changes behind a whole copy, so that the next copy need not be whole.
-  // To be called when Save() has made one.
-  void NoteChanges();
-  // What changed since the last copy of either kind; false: too much, or nothing was noted, so that Save() is needed.
-  bool SaveChanges(absl::Duration wall_minus_steady, index::QueueProgress& out);
+  // Makes the next copy of a chain (saving.cc), in a time that grows with the changes since the last one and with the size of a part. It is a whole one if
+  // the progress is small. `sequence` is that of the last copy of any chain, and is raised. The caller has filled in everything about `out` but its offsets.
+  SaveRest SaveNext(Chain which, const SaveRules& rules, uint64_t& sequence, index::QueueProgress& out);
+  // Whether Save() would make more than one part.
+  bool NeedsParts(const SaveRules& rules) const { return rules.may_split && SavedSize() > rules.part_size; }
+  // The next copy follows no earlier one.
+  void EndChain(Chain which);
+  const CopyChain* FindChain(Chain which) const;
   struct RestoreTimes {
     absl::Duration wall_minus_steady;
     int64_t now_ms = 0;
@@ -228,7 +236,9 @@ class GroupQueue {
     int64_t max_ms = INT64_MAX;  // longest invisible time, where the record does not say what was given
   };
   // No message stays invisible for longer than it was given, wherever the wall clock has gone since.
-  virtual void Restore(const index::QueueProgress& progress, const RestoreTimes& times);
+  // Nothing else may use the queue until the work is over (restoring.cc).
+  virtual common::SlicedWork RestoreInSlices(const index::QueueProgress& progress, RestoreTimes times);
+  void Restore(const index::QueueProgress& progress, const RestoreTimes& times) { RestoreInSlices(progress, times).Finish(); }
 
   // ---- checking (group_queue_checks.cc)
   // Both end the process if an invariant is broken. The first compares counts, and follows every change of a group's progress.
@@ -289,6 +299,32 @@ class GroupQueue {
   void TakeBack(int64_t offset, Flight& flight, int64_t now_ms);
   void Changed(int64_t offset);
   void RunChanged(int64_t begin, int64_t end);
+  // Visits the flights that do not merely wait for their retry.
+  template <class Visit>
+  void ForEachActive(Visit visit) const;
+  // These tell the chains what the next copy must say.
+  void NoteUnsaved(int64_t offset) {
+    if (chains_ != nullptr) NoteInChains(offset);
+  }
+  void NoteFlightUnsaved(int64_t offset) {
+    if (chains_ != nullptr) NoteInChains(SavedAt(offset));
+  }
+  void NoteInChains(int64_t offset);
+  void NoteDone(index::OffsetRange range);
+  // To be called before the cursor knows it.
+  void NoteReopened(int64_t offset);
+  // The offset under which changes have this flight.
+  virtual int64_t SavedAt(int64_t offset) const { return offset; }
+  // The flights and ranges, or the lines, of a whole copy.
+  virtual int64_t SavedSize() const { return flights() + cursor_.ranges(); }
+  CopyChain& BeginChain(Chain which, uint64_t base);
+  void BeginSweep(CopyChain& chain, CopyChain::Sweep sweep) const;
+  // Adds up to `most` of what a whole copy has in `left`, in ascending order. Returns where to go on.
+  virtual int64_t Sweep(index::OffsetRange left, int64_t most, std::vector<int64_t>& offsets, std::vector<index::OffsetRange>& done) const;
+  SaveRest SaveChanges(CopyChain& chain, const SaveRules& rules, index::QueueProgress& out);
+  void SaveAnchor(CopyChain& chain, index::QueueProgress& out);
+  // Says what has become of these ascending offsets.
+  virtual void SaveOffsets(const std::vector<int64_t>& offsets, absl::Duration wall_minus_steady, index::QueueProgress& out) const;
   // What Saved() says of a flight has changed. Only called with `follows_flights_`.
   virtual void OnFlightChanged(int64_t /*offset*/) {}
   static index::InFlight Saved(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady);
@@ -308,7 +344,8 @@ class GroupQueue {
   uint64_t resets_ = 0;
   uint32_t last_hold_ = 0;
   bool follows_flights_ = false;
-  std::unique_ptr<std::vector<int64_t>> changed_;  // since the last copy; some more than once. Null: the next copy is a whole one
+  using Chains = std::array<std::unique_ptr<CopyChain>, 2>;
+  std::unique_ptr<Chains> chains_;  // null in a queue whose progress is small
 };
 
 }  // namespace fulmar::broker

@@ -33,16 +33,20 @@ void GroupQueue::Audit(int64_t end) const {
     ready += flight.ready ? 1 : 0;
     timed += !flight.ready && flight.state != Flight::State::kHeld ? 1 : 0;
   });
-  FULMAR_CHECK(out == out_, "the messages that are out are miscounted");
+  int64_t found_out = 0;
+  ForEachOut([&found_out](const Flight&) { ++found_out; });
+  FULMAR_CHECK(out == out_ && out == found_out, "the messages that are out are miscounted");
   FULMAR_CHECK(ready == std::ssize(ready_) && timed == std::ssize(times_), "a flight would never come again");
 }
 
 void OrderedQueue::Audit(int64_t end) const {
   GroupQueue::Audit(end);
   int64_t waiting = 0, in_lines = 0;
-  heads_.ForEach([this](int64_t head) { FULMAR_CHECK(line_of_head_.contains(head), "a head has no line"); });
-  for (const auto& [head, id] : line_of_head_) {
-    FULMAR_CHECK(heads_.Has(head), "the cursor could pass the next message of a message group");
+  size_t heads = 0;
+  heads_.ForEach([&](int64_t head) {
+    FULMAR_CHECK(line_of_head_.contains(head), "a head has no line");
+    const uint64_t id = line_of_head_.at(head);
+    ++heads;
     const auto found = lines_.find(id);
     FULMAR_CHECK(found != lines_.end() && found->second.head == head, "a next message belongs to no message group");
     const Line& line = found->second;
@@ -57,7 +61,8 @@ void OrderedQueue::Audit(int64_t end) const {
         "the next message of a message group is not offered when it should be");
     waiting += line.behind;
     in_lines += std::ssize(line.flights);
-  }
+  });
+  FULMAR_CHECK(heads == lines_.size(), "the cursor could pass the next message of a message group");
   FULMAR_CHECK(waiting == waiting_ && in_lines + lineless_ == flights(), "the lag of an ordered group is miscounted");
 }
 

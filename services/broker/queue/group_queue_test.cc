@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/queue/queue_model.h"
 #include "services/common/sim/test_seed.h"
 
 namespace fulmar::broker {
@@ -126,7 +127,7 @@ TEST(GroupQueueTest, AMessageThatWasLeftForAnotherMemberIsDueAfterARestartDuring
 }
 
 // Goal: a whole copy and the changes behind it always come to what a whole copy would say now, through bytes. Replay: FULMAR_SEED=<seed>.
-TEST(GroupQueueTest, ChangesBehindAWholeCopyComeToTheSameAsAnotherWholeCopy) {
+void ExpectChangesComeToTheSameAsAWholeCopy(const SaveRules& rules) {
   SCOPED_TRACE(absl::StrCat("FULMAR_SEED=", sim::TestSeed()));
   std::mt19937_64 random(sim::TestSeed());
   GroupQueue queue(0);
@@ -134,7 +135,7 @@ TEST(GroupQueueTest, ChangesBehindAWholeCopyComeToTheSameAsAnotherWholeCopy) {
   uint32_t serial = 0;
   uint64_t sequence = 0;
   int changes = 0;
-  std::vector<index::QueueProgress> copies;
+  StoredCopies copies;
   const auto deliver = [&](int64_t offset) {
     queue.Hold(offset);
     queue.Deliver(offset, {.now_ms = now, .until_ms = now + 1 + static_cast<int64_t>(random() % 1000), .client = static_cast<uint64_t>(random() % 5), .serial = ++serial, .auto_renew = random() % 2 == 0});
@@ -145,7 +146,9 @@ TEST(GroupQueueTest, ChangesBehindAWholeCopyComeToTheSameAsAnotherWholeCopy) {
       ++now;
       const int64_t offset = queue.cursor() + static_cast<int64_t>(random() % 3500);
       const Flight* const flight = queue.Find(offset);
-      switch (random() % 8) {
+      switch (random() % (rules.may_split ? 10 : 8)) {
+        case 8: queue.Reopen(std::max<int64_t>(0, random() % 2 == 0 ? offset : queue.cursor() - 3), now); break;
+        case 9: queue.MarkAllDone({offset, offset + 5}); break;
         case 0: queue.OnTime(now, [&](int64_t, const Flight&) { return random() % 2 == 0 ? std::optional<int64_t>(now + 50) : std::nullopt; }); break;
         case 1: queue.GiveBack([](uint64_t client) { return client == 1; }, now, [&](Flight&) { return now + 10; }); break;
         case 2: queue.MoveUp(queue.cursor() + static_cast<int64_t>(random() % 3)); break;
@@ -157,29 +160,27 @@ TEST(GroupQueueTest, ChangesBehindAWholeCopyComeToTheSameAsAnotherWholeCopy) {
       }
     }
     index::QueueProgress copy, whole;
-    if (!copies.empty() && queue.SaveChanges(absl::Seconds(7), copy)) {
-      ++changes;
-      copy.changes_since = sequence;
-    } else {
-      copies.clear();
-      queue.Save(absl::Seconds(7), copy);
-      queue.NoteChanges();
-    }
-    copy.sequence = ++sequence;
-    copy.counts.emplace();  // as from format version 2 on, which stores all of a flight
-    absl::StatusOr<index::QueueProgress> read = index::DecodeProgress(index::Encode(copy));
-    ASSERT_TRUE(read.ok()) << read.status();
-    copies.push_back(*std::move(read));
+    const SaveRest rest = queue.SaveNext(Chain::kFlushed, rules, sequence, copy);
+    copies.Write(copy);
+    if (rest == SaveRest::kNow || copy.whole_at != 0) continue;
+    changes += copy.changes_since != 0 ? 1 : 0;
 
-    queue.Save(absl::Seconds(7), whole);
-    std::vector<index::QueueProgress> merged = index::MergeChanges(copies);
-    ASSERT_EQ(merged.size(), 1u);
-    EXPECT_EQ(merged.front().sequence, sequence);
-    ASSERT_EQ(merged.front().cursor, whole.cursor) << round;
-    ASSERT_EQ(merged.front().acked, whole.acked) << round;
-    ASSERT_EQ(merged.front().in_flight, whole.in_flight) << round;
+    queue.Save(rules.wall_minus_steady, whole);
+    const index::QueueProgress merged = copies.Merged().value();
+    EXPECT_EQ(merged.sequence, sequence);
+    ASSERT_EQ(merged.cursor, whole.cursor) << round;
+    ASSERT_EQ(merged.acked, whole.acked) << round;
+    ASSERT_EQ(merged.in_flight, whole.in_flight) << round;
   }
-  EXPECT_GT(changes, 70);
+  EXPECT_GT(changes, rules.may_split ? 30 : 70);
+}
+
+TEST(GroupQueueTest, ChangesBehindAWholeCopyComeToTheSameAsAnotherWholeCopy) {
+  ExpectChangesComeToTheSameAsAWholeCopy({.wall_minus_steady = absl::Seconds(7), .part_size = 500});
+}
+
+TEST(GroupQueueTest, SoDoChangesInPartsAlsoWhileMessagesAreOpenedAgain) {
+  ExpectChangesComeToTheSameAsAWholeCopy({.wall_minus_steady = absl::Seconds(7), .part_size = 500, .may_split = true});
 }
 
 TEST(QueueCursorTest, RangesMergeAndAreAbsorbed) {

@@ -26,10 +26,14 @@ class OffsetMap {
   [[gnu::always_inline]] const Value* Find(int64_t offset) const { return ValueAt(offset); }
   [[gnu::always_inline]] Value* Find(int64_t offset) { return ValueAt(offset); }
 
+  // No offset from here on has a value.
+  int64_t End() const { return pages_.empty() ? 0 : pages_.rbegin()->first + int64_t{kSlots}; }
+
   // Adds the value if it is missing.
   Value& operator[](int64_t offset) {
-    if (Value* const known = Find(offset)) return *known;
     Page& page = PageOf(offset) != nullptr ? *PageOf(offset) : AddPage(offset);
+    page.rests = false;
+    if (const size_t slot = page.slots[SlotOf(offset)]; slot != 0) return page.values[slot - 1];
     // While pages take turns, each gets only the room that it may keep.
     const size_t growth = changed_ == &page ? kGrowth : 2;
     WillChange(page);
@@ -59,7 +63,7 @@ class OffsetMap {
       const auto others = static_cast<size_t>(last - begin);
       Page& page = *PageOf(begin);
       std::fill_n(page.slots.begin() + SlotOf(begin), others, uint8_t{0});
-      page.count -= others;
+      page.count -= static_cast<uint32_t>(others);
       size_ -= others;
       Erase(last);
       begin = last + 1;
@@ -105,12 +109,27 @@ class OffsetMap {
     VisitAs<const Value&>(visit);
   }
 
+  // The same for the values that are `active`, which must be the same question in each call. It passes over pages in
+  // which it has found none before, so a value may become active only after an operator[].
+  template <class Active, class Visit>
+  void ForEachActive(Active active, Visit visit) const {
+    for (const auto& [begin, page] : pages_) {
+      if (std::exchange(page->rests, true)) continue;
+      for (size_t slot = 0; slot < kSlots; ++slot) {
+        if (page->slots[slot] == 0 || !active(page->values[page->slots[slot] - 1])) continue;
+        page->rests = false;
+        visit(begin + static_cast<int64_t>(slot), page->values[page->slots[slot] - 1]);
+      }
+    }
+  }
+
  private:
   static constexpr size_t kSlots = 64, kGrowth = 8;
   struct Page {
     std::array<uint8_t, kSlots> slots{};  // 1 + the index in `values`; 0: none
     std::vector<Value> values;            // erased ones stay until Repack()
-    size_t count = 0;
+    uint32_t count = 0;
+    bool rests = false;  // ForEachActive() has found nothing here
   };
 
   static size_t SlotOf(int64_t offset) { return static_cast<size_t>(offset) % kSlots; }

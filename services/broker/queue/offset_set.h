@@ -21,6 +21,13 @@ class OffsetSet {
     if (empty()) return std::nullopt;
     return words_.begin()->first + std::countr_zero(words_.begin()->second);
   }
+  std::optional<int64_t> FirstFrom(int64_t from) const {
+    for (auto word = words_.lower_bound(BeginOf(from)); word != words_.end(); ++word) {
+      const uint64_t left = word->first < from ? word->second & ~(BitOf(from) - 1) : word->second;
+      if (left != 0) return word->first + std::countr_zero(left);
+    }
+    return std::nullopt;
+  }
   // Calls `visit(offset)` in ascending order. It must not change the set.
   template <class Visit>
   void ForEach(Visit visit) const {

@@ -57,7 +57,7 @@ bool OrderedQueue::AddToLine(uint64_t id, int64_t offset) {
   ++line.behind;
   ++waiting_;
   if (line.waiting == kNone) line.waiting = offset;
-  if (free) Settle(id);
+  free ? Settle(id) : NoteUnsaved(line.head);
   return free;
 }
 
@@ -115,6 +115,7 @@ uint32_t OrderedQueue::Hold(int64_t offset) {
     cursor_.MoveUp(offset + 1);
     next_new_ = front();
     ++lineless_;
+    NoteUnsaved(offset);
     return GroupQueue::Hold(offset);
   }
   if (IsLineless(offset)) return GroupQueue::Hold(offset);
@@ -141,6 +142,7 @@ bool OrderedQueue::MarkDone(int64_t offset, index::Outcome how) {
     ClearTime(offset, *flights_.Find(offset));
     flights_.Erase(offset);
     --lineless_;
+    NoteUnsaved(offset);
     return true;
   }
   const std::optional<uint64_t> id = FindLine(offset);
@@ -156,6 +158,7 @@ bool OrderedQueue::MarkDone(int64_t offset, index::Outcome how) {
     if (flight.state == Flight::State::kHeld) flight.hold = 0;  // nobody delivers it any more
     if (!flight.acked) flight.outcome = how;
     flight.repeats = false;
+    NoteUnsaved(line.head);
     return !std::exchange(flight.acked, true);
   }
   ++ended[how];
@@ -251,6 +254,7 @@ bool OrderedQueue::RepeatFlightsAfter(int64_t offset, const Line& line, int64_t 
     if (flight.acked) TakeBack(*later, flight, now_ms);
     any = flight.repeats = true;
   }
+  if (any) NoteUnsaved(line.head);
   return any;
 }
 
@@ -356,6 +360,7 @@ void OrderedQueue::Settle(uint64_t id) {
   Line& line = it->second;
   const int64_t head = std::min(line.waiting, line.flights.empty() ? kNone : line.flights.front());
   if (line.head != head) OnNewHead(id);
+  if (line.head != kNone) NoteUnsaved(line.head);
   if (line.head != kNone && line.head != head) {
     line_of_head_.erase(line.head);
     heads_.Erase(line.head);
@@ -363,16 +368,11 @@ void OrderedQueue::Settle(uint64_t id) {
     waiting_heads_.Erase(line.head);
     lone_heads_.Erase(line.head);
   }
-  if (head == kNone) {
-    lines_.erase(it);
-    if (lines_.size() >= lines_.capacity() / 16) return;
-    lines_.rehash(0);  // They do not shrink by themselves.
-    line_of_head_.rehash(0);
-    return;
-  }
+  if (head == kNone) return lines_.erase(id);
   const bool changed = line.head != head;
   line.head = head;
   if (changed) {
+    NoteUnsaved(head);
     line_of_head_[head] = id;
     heads_.Add(head);
     if (id == LineOf(0, head)) lone_heads_.Add(head);
@@ -500,14 +500,11 @@ void OrderedQueue::Save(absl::Duration wall_minus_steady, index::QueueProgress& 
 void OrderedQueue::SaveLines(std::vector<index::SavedLine>& saved) const {
   saved.clear();
   const bool are_few = std::cmp_less_equal(flights() + waiting_, max_upcoming_ * max_upcoming_);
-  if (are_few && front() - cursor() <= kShortSearch) return;  // they are soon found in the index
+  if (are_few && front() - cursor() <= kShortSearch && chains_ == nullptr) return;  // They are soon found in the index, and no changes follow.
   saved.reserve(static_cast<size_t>(lines()));
   heads_.ForEach([&](int64_t head) {
     const uint64_t id = line_of_head_.at(head);
-    const Line& line = lines_.find(id)->second;
-    saved.push_back({id, line.behind + std::ssize(line.flights), {line.flights.begin(), line.flights.end()}});
-    auto& offsets = saved.back().offsets;
-    if (line.waiting != kNone) offsets.insert(std::ranges::upper_bound(offsets, line.waiting), line.waiting);
+    saved.push_back(SavedLineOf(id, lines_.at(id)));
   });
   if (lineless_ == 0) return;
   flights_.ForEach([&](int64_t offset, const Flight& flight) {
@@ -538,78 +535,6 @@ void OrderedQueue::BeginAsConcurrent(const index::QueueProgress& progress, absl:
       MarkDone(offset);
     }
   }
-}
-
-void OrderedQueue::Restore(const index::QueueProgress& progress, const RestoreTimes& times) {
-  if (!progress.ordered) {
-    return BeginAsConcurrent(progress, [&](const index::InFlight& saved, Flight& flight) { AddRestored(saved, times, flight); });
-  }
-  absl::flat_hash_map<int64_t, uint64_t> line_ids;
-  absl::flat_hash_map<uint64_t, const index::SavedLine*> saved_lines;
-  // They still count what retention has removed since, which would include the lowest message.
-  if (!progress.lines.empty() && groups_.GroupOf(index::LowestOpen(progress)).ok()) {
-    for (const index::SavedLine& line : progress.lines) {
-      saved_lines[line.group] = &line;
-      for (const int64_t offset : line.offsets) line_ids[offset] = line.group;
-    }
-  }
-  // Otherwise, only its entry says in which line a message stands. If one is gone or unreadable, the messages behind it would count as done.
-  // So the front goes back to it: in order all the same, but from there on once more.
-  int64_t known_to = progress.cursor;
-  const auto look_up = [&](int64_t offset) {
-    if (line_ids.contains(offset)) return;
-    saved_lines.clear();
-    const absl::StatusOr<uint64_t> group = groups_.GroupOf(offset);
-    if (group.ok()) line_ids[offset] = LineOf(*group, offset);
-    else known_to = std::min(known_to, offset);
-  };
-  for (const index::InFlight& saved : progress.in_flight) look_up(saved.offset);
-  for (const int64_t open : progress.open) look_up(open);
-  ResetTo(known_to);
-  const auto line_of = [&](int64_t offset) { return offset < known_to ? std::optional(line_ids[offset]) : std::nullopt; };
-  for (const index::InFlight& saved : progress.in_flight) {
-    const std::optional<uint64_t> id = line_of(saved.offset);
-    if (!id) continue;
-    Flight& flight = flights_[saved.offset];
-    flight.group = *id;
-    lines_[*id].flights.push_back(saved.offset);
-    RestoreInOrder(saved, times, flight);
-  }
-  for (const int64_t open : progress.open) {
-    const std::optional<uint64_t> id = line_of(open);
-    if (!id) continue;
-    Line& line = lines_[*id];
-    line.waiting = open;
-    line.behind = 1;
-  }
-  std::vector<uint64_t> ids;
-  ids.reserve(lines_.size());
-  for (const auto& [id, line] : lines_) ids.push_back(id);
-  std::sort(ids.begin(), ids.end());
-  for (const uint64_t id : ids) {
-    Line& line = lines_.find(id)->second;
-    const auto is_in_flight = [&line](int64_t offset) { return std::ranges::binary_search(line.flights, offset); };
-    if (const auto saved = saved_lines.find(id); saved != saved_lines.end()) {
-      const auto waiting = std::ranges::find_if_not(saved->second->offsets, is_in_flight);
-      if (waiting == saved->second->offsets.end()) continue;
-      line.waiting = *waiting;
-      line.behind = saved->second->messages - std::ssize(line.flights);
-      continue;
-    }
-    const int64_t head = std::min(line.waiting, line.flights.empty() ? kNone : line.flights.front());
-    groups_.ForEachOf(id, head + 1, front(), [&](int64_t offset) {
-      if (is_in_flight(offset)) return true;
-      if (line.waiting == kNone) line.waiting = offset;
-      ++line.behind;
-      return true;
-    });
-  }
-  for (const uint64_t id : ids) {
-    waiting_ += lines_.find(id)->second.behind;
-    Settle(id);
-  }
-  unsettled_in_line_.reserve(lines_.size());
-  for (const auto& [head, id] : line_of_head_) unsettled_in_line_[id] = head;
 }
 
 }  // namespace fulmar::broker

@@ -14,6 +14,7 @@
 #include "services/broker/queue/group_queue.h"
 #include "services/broker/queue/late_listeners.h"
 #include "services/broker/queue/offset_set.h"
+#include "services/broker/queue/split_map.h"
 
 namespace fulmar::broker {
 
@@ -118,7 +119,7 @@ class OrderedQueue : public GroupQueue {
   void ResetTo(int64_t cursor) override;
   int64_t MoveUp(int64_t to, index::Outcome how = index::Outcome::kRemoved) override;
   void Save(absl::Duration wall_minus_steady, index::QueueProgress& out) const override;
-  void Restore(const index::QueueProgress& progress, const RestoreTimes& times) override;
+  common::SlicedWork RestoreInSlices(const index::QueueProgress& progress, RestoreTimes times) override;
   // The group was not ordered until now. What is out stays out, under the same handles; what was acknowledged behind an open message counts
   // with it. Where too much lies between, everything from the lowest open message on comes again.
   void TakeOver(const GroupQueue& concurrent);
@@ -150,7 +151,6 @@ class OrderedQueue : public GroupQueue {
     std::vector<int64_t> upcoming;
     uint64_t upcoming_edits = 0;  // MessageGroups::edits() when `upcoming` was begun
   };
-  using Lines = absl::flat_hash_map<uint64_t, Line>;  // nothing may depend on its order
 
   static uint64_t LineOf(uint64_t group, int64_t offset);
   std::optional<uint64_t> FindLine(int64_t offset) const;
@@ -178,6 +178,17 @@ class OrderedQueue : public GroupQueue {
   // The front goes over messages that an earlier leader delivered. False: too far, or the index cannot be read.
   bool PassUpTo(int64_t end);
   void SaveLines(std::vector<index::SavedLine>& saved) const;
+  static index::SavedLine SavedLineOf(uint64_t id, const Line& line);
+  // Changes have each line under the offset of its head.
+  int64_t SavedAt(int64_t offset) const override;
+  int64_t SavedSize() const override { return lines(); }
+  int64_t Sweep(index::OffsetRange left, int64_t most, std::vector<int64_t>& offsets, std::vector<index::OffsetRange>& done) const override;
+  void SaveOffsets(const std::vector<int64_t>& offsets, absl::Duration wall_minus_steady, index::QueueProgress& out) const override;
+  // `fit` becomes true if the lines have all that is in flight or open. Otherwise the queue must be reset.
+  common::SlicedWork RestoreSavedLines(const index::QueueProgress& progress, RestoreTimes times, bool& fit);
+  common::SlicedWork RestoreLinesFromIndex(const index::QueueProgress& progress, RestoreTimes times);
+  void AddRestoredToLine(uint64_t id, Line& line, const index::InFlight& saved, const RestoreTimes& times);
+  void EndRestoredLine(uint64_t id);
   void BeginAsConcurrent(const index::QueueProgress& progress, absl::FunctionRef<void(const index::InFlight&, Flight&)> add);
   // Takes the first waiting message of the line (or, with its offset, another one) out of those that wait.
   void StopWaiting(uint64_t id, Line& line, int64_t offset);
@@ -191,9 +202,9 @@ class OrderedQueue : public GroupQueue {
 
   MessageGroups& groups_;
   const size_t max_upcoming_;
-  Lines lines_;
+  SplitMap<uint64_t, Line> lines_;
   std::optional<uint64_t> followed_;  // the line of the last NextBehind(), which saves Hold() a look-up in the index
-  absl::flat_hash_map<int64_t, uint64_t> line_of_head_;  // nothing may depend on its order
+  SplitMap<int64_t, uint64_t> line_of_head_;
   OffsetSet heads_, ready_heads_, waiting_heads_;
   OffsetSet lone_heads_;  // messages without a group that have a line of their own
   bool front_is_stopped_ = false;
@@ -204,7 +215,7 @@ class OrderedQueue : public GroupQueue {
   int64_t offered_ = kNone;  // the last message without a group that Offer() has seen
   int64_t lowest_delivered_ = kNone;  // of the messages with a line, since the progress was restored
   // From where the last leader's deliveries may be unsettled: for these lines, and for all others.
-  absl::flat_hash_map<uint64_t, int64_t> unsettled_in_line_;
+  SplitMap<uint64_t, int64_t> unsettled_in_line_;
   int64_t unsettled_from_ = front();
   LateListeners late_;
 };

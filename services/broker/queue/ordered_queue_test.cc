@@ -168,6 +168,41 @@ TEST_F(OrderedQueueTest, ARemovedMessageDoesNotBecomeAFlightBehindOthers) {
   EXPECT_EQ(queue.Find(1), nullptr);
 }
 
+// The offset service drops the copies of a group that it does not know for a while.
+TEST_F(OrderedQueueTest, AnAnchorThatLacksAPartOffersEverythingAgainAndSkipsNothing) {
+  Have({1, 2, 3, 4, 5, 6, 7, 8});
+  Take(8);
+  StoredCopies stored;
+  uint64_t sequence = 0;
+  for (int anchors = 0; anchors < 2;) {  // The second one follows a sweep whose parts are also complete changes.
+    index::QueueProgress copy;
+    queue.SaveNext(Chain::kFlushed, {.part_size = 2, .may_split = true}, sequence, copy);
+    stored.Write(copy);
+    anchors += copy.whole_at != 0 ? 1 : 0;
+  }
+  ASSERT_EQ(stored.Merged().value().in_flight.size(), 8u);
+
+  stored.rows.erase(sequence - 1);
+
+  OrderedQueue next(0, groups);
+  next.Restore(stored.Merged().value(), {});
+  EXPECT_EQ(next.Lag(8), 8);
+}
+
+TEST(SplitMapTest, ItKeepsItsElementsWhileItSplitsAndShrinks) {
+  constexpr int64_t kElements = 20'000;
+  SplitMap<int64_t, int64_t> map;
+  for (int round = 0; round < 2; ++round) {
+    for (int64_t key = 0; key < kElements; ++key) map[key] = -key;
+    ASSERT_EQ(map.size(), size_t{kElements});
+    for (int64_t key = 0; key < kElements; ++key) {
+      ASSERT_EQ(map.at(key), -key);
+      map.erase(key);
+      ASSERT_FALSE(map.contains(key));
+    }
+  }
+}
+
 // What this thread has allocated and not freed. Only jemalloc tells that, so it is 0 in other builds.
 size_t BytesInUse() {
   if (mallctl == nullptr) return 0;

@@ -102,6 +102,13 @@ std::vector<index::OffsetRange> QueueCursor::RangesAbove() const {
   return out;
 }
 
+std::optional<index::OffsetRange> QueueCursor::RangeFrom(int64_t offset) const {
+  auto range = ranges_.upper_bound(offset);
+  if (range != ranges_.begin() && offset < std::prev(range)->second) --range;
+  if (range == ranges_.end()) return std::nullopt;
+  return index::OffsetRange{range->first, range->second};
+}
+
 // Ranges that the cursor has reached become part of what lies below it.
 void QueueCursor::Absorb() {
   while (!ranges_.empty() && ranges_.begin()->first <= cursor_) {

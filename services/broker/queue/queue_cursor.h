@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_QUEUE_QUEUE_CURSOR_H_
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "absl/container/btree_map.h"
@@ -33,6 +34,8 @@ class QueueCursor {
   int64_t done_above() const { return done_above_; }
   int64_t ranges() const { return static_cast<int64_t>(ranges_.size()); }
   std::vector<index::OffsetRange> RangesAbove() const;
+  // The first of these that ends after `offset`.
+  std::optional<index::OffsetRange> RangeFrom(int64_t offset) const;
 
  private:
   void Absorb();

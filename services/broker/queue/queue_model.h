@@ -3,11 +3,15 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
+#include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "absl/types/span.h"
 #include "services/broker/queue/ordered_queue.h"
+#include "services/common/base/status.h"
 
 // For tests.
 namespace fulmar::broker {
@@ -30,6 +34,27 @@ class ListedGroups final : public MessageGroups {
   std::set<int64_t> compacted;
   int64_t min = 0;
   int64_t seeks = 0;
+};
+
+// The stored copies of one queue, as the offset service and the shard's log keep them.
+class StoredCopies {
+ public:
+  void Write(index::QueueProgress copy) {
+    copy.counts.emplace();  // Only this format has room for lines and parts.
+    const absl::StatusOr<index::QueueProgress> read = index::DecodeProgress(index::Encode(copy));
+    FULMAR_CHECK(read.ok(), read.status().message());
+    if (copy.replaces_changes) rows.erase(rows.lower_bound(1), rows.lower_bound(copy.sequence));
+    rows[copy.changes_since == 0 ? 0 : copy.sequence] = *read;
+  }
+  // What a new leader gets.
+  std::optional<index::QueueProgress> Merged() const {
+    std::vector<index::QueueProgress> all;
+    for (const auto& [key, copy] : rows) all.push_back(copy);
+    all = index::MergeChanges(std::move(all));
+    return all.empty() ? std::nullopt : std::optional(all.front());
+  }
+
+  std::map<uint64_t, index::QueueProgress> rows;
 };
 
 // What one consumer group must know of one queue, said as simply as possible: one fate per message, everything by looking at all of them.

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <optional>
 #include <random>
@@ -31,11 +32,12 @@ class Pair {
     model_.messages.resize(kMessages);
     model_.now = 1000;
     queue_ = NewQueue();
+    rules_ = {.wall_minus_steady = absl::Seconds(5), .part_size = 1 + static_cast<int64_t>(Below(6)), .may_split = Below(8) != 0};
   }
 
   void Step() {
     const size_t i = Below(kMessages);
-    switch (Below(13)) {
+    switch (Below(16)) {
       case 0: end_ = std::min<int64_t>(kMessages, end_ + static_cast<int64_t>(Below(6))); break;
       case 1:
       case 2: Receive(1 + Below(5)); break;
@@ -46,9 +48,10 @@ class Pair {
       case 7: Acknowledge(i); break;
       case 8: Change(i); break;
       case 9: LetTimePass(static_cast<int64_t>(Below(30))); break;
-      case 10: SaveOrRestore(); break;
+      case 10: Crash(); break;
       case 11: AcknowledgeForgotten(i); break;
       case 12: ReportLate(i); break;
+      default: SaveNextCopy(); break;
     }
     Compare();
   }
@@ -138,22 +141,38 @@ class Pair {
     model_.PassTo(model_.now + ms);
     queue_->OnTime(model_.now, [](int64_t, const Flight&) { return std::nullopt; });
   }
-  // A new leader takes over what was saved, now or some time ago.
-  void SaveOrRestore() {
-    if (Below(3) == 0 || kept_.empty()) {
-      index::QueueProgress saved;
-      queue_->Save(absl::Seconds(5), saved);
-      if (Below(2) == 0) saved.counts.emplace();  // only this format has room for the lines
-      ASSERT_TRUE(index::CheckProgress(saved).ok()) << index::CheckProgress(saved);
-      kept_ = index::Encode(saved);
-      kept_model_ = model_;
-      return;
+  // One copy, which may be one part of many. Whenever a crash comes, the stored copies must be exactly the queue at one moment: now, if this copy
+  // ends a save, and otherwise no earlier than the end of the last one.
+  void SaveNextCopy() {
+    if (Below(40) == 0) queue_->EndChain(Chain::kFlushed);  // as after a write without an answer
+    index::QueueProgress copy, whole;
+    const SaveRest rest = queue_->SaveNext(Chain::kFlushed, rules_, sequence_, copy);
+    if (copy.changes_since == 0) copy.replaces_changes = true;
+    stored_.Write(copy);
+    queue_->Save(rules_.wall_minus_steady, whole);
+    if (copy.whole_at == 0) moments_[copy.sequence] = {model_, whole};
+    if (rest != SaveRest::kNow) durable_ = std::max(copy.sequence, copy.whole_at);
+    std::optional<index::QueueProgress> merged = stored_.Merged();
+    ASSERT_GE(merged ? merged->sequence : 0, durable_);
+    if (!merged) return;
+    moments_.erase(moments_.begin(), moments_.lower_bound(merged->sequence));
+    index::QueueProgress& then = moments_.at(merged->sequence).second;
+    ASSERT_EQ(merged->cursor, then.cursor);
+    ASSERT_EQ(merged->acked, then.acked);
+    ASSERT_EQ(merged->in_flight, then.in_flight);
+    ASSERT_EQ(merged->open, then.open);
+    for (index::QueueProgress* const each : {&*merged, &then}) std::ranges::sort(each->lines, {}, &index::SavedLine::group);
+    if (!then.lines.empty()) {
+      ASSERT_EQ(merged->lines, then.lines);
     }
-    if (Below(4) != 0) return;
-    const absl::StatusOr<index::QueueProgress> saved = index::DecodeProgress(kept_);
-    ASSERT_TRUE(saved.ok()) << saved.status();
+  }
+  // A new leader takes over what is stored, also between two parts.
+  void Crash() {
+    std::optional<index::QueueProgress> saved = stored_.Merged();
+    if (!saved || Below(6) != 0) return;
+    if (Below(2) == 0) saved->lines.clear();  // The index has them too.
     const int64_t now = model_.now;
-    model_ = kept_model_;
+    model_ = moments_.at(saved->sequence).first;
     model_.Restart(now);
     for (QueueModel::Message& m : model_.messages) m.serial = m.hold = 0;
     lowest_delivered_ = kMessages;
@@ -193,8 +212,11 @@ class Pair {
   std::mt19937_64& random_;
   const bool in_order_;
   ListedGroups groups_;
-  QueueModel model_, kept_model_;
-  std::string kept_;
+  QueueModel model_;
+  SaveRules rules_;
+  StoredCopies stored_;
+  uint64_t sequence_ = 0, durable_ = 0;
+  std::map<uint64_t, std::pair<QueueModel, index::QueueProgress>> moments_;  // at which the copy with each sequence was made
   std::unique_ptr<GroupQueue> queue_;
   int64_t end_ = 0;  // messages that are there
   uint32_t serial_ = 0;
@@ -215,7 +237,7 @@ void AgreeAfterEveryRandomStep(bool in_order, int runs) {
   }
 }
 
-// Goal: queue and model agree after every step of any sequence of steps, also over Save and Restore: nothing is taken out of its turn,
+// Goal: queue and model agree after every step of any sequence of steps, also over saves in changes and parts, and crashes: nothing is taken out of its turn,
 // nothing that may be taken is withheld, and what counts as done is the same. Replay: FULMAR_SEED=<seed>.
 TEST(QueueModelTest, AConcurrentQueueAgreesWithTheModelAfterEveryRandomStep) { AgreeAfterEveryRandomStep(/*in_order=*/false, 60); }
 TEST(QueueModelTest, AnOrderedQueueAgreesWithTheModelAfterEveryRandomStep) { AgreeAfterEveryRandomStep(/*in_order=*/true, 120); }

@@ -22,10 +22,10 @@ bool EndsAsFiltered(const Flight& flight) { return flight.acked && flight.outcom
 GroupQueue::Reopened GroupQueue::Reopen(int64_t offset, int64_t /*now_ms*/) {
   if (!cursor_.Done(offset)) return Reopened::kWasOpen;
   ++tally().counts.also_offered;
+  NoteReopened(offset);
   cursor_.Reopen(offset);
   next_new_ = std::min(next_new_, offset);
   ++resets_;
-  changed_ = nullptr;  // a copy of the changes cannot say that something is done no more
   return Reopened::kYes;
 }
 

@@ -77,6 +77,8 @@ void Appender::CloseGate() {
 
 void Appender::AppendChunk() {
   FULMAR_CHECK(compaction_.active() && appends_ == 0, "only compaction closes the gate, and it has the log to itself");
+  // The rows could move behind the compaction. The next check begins again.
+  if (context_.state.moves_progress()) return EndCompaction();
   absl::StatusOr<LogCompaction::Chunk> chunk = compaction_.NextChunk();
   if (!chunk.ok()) return leadership_.Break(chunk.status());
   const Joined all([this, is_last = chunk->last](const absl::Status& status) { OnChunkApplied(status, is_last); });

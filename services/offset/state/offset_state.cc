@@ -27,6 +27,7 @@ namespace {
 
 constexpr std::string_view kLogMark = "@";
 constexpr size_t kMostRowsOfGroup = 1024;  // the service reads them in one step, and the shard adopts them in one
+constexpr size_t kMostBytesOfGroup = 256 << 10;
 
 std::unique_ptr<index::KvStore::Iterator> RowsOfKind(const index::KvStore& kv, char kind) {
   const std::string prefix(1, kind);
@@ -35,6 +36,11 @@ std::unique_ptr<index::KvStore::Iterator> RowsOfKind(const index::KvStore& kv, c
 
 // Such a deletion has deleted nothing: its topic has come back under another name.
 bool HasOnlyLastName(const Deletion& deletion) { return deletion.name.empty(); }
+
+// The copies of one queue must follow each other.
+void SortLikeRows(std::vector<QueueProgress>& all) {
+  std::ranges::sort(all, {}, [](const QueueProgress& entry) { return std::tie(entry.group, entry.topic_id, entry.queue, entry.instance, entry.sequence, entry.changes_since); });
+}
 
 // Of index::ShardProgressKey(): it follows the names of shard and group.
 uint32_t TopicOfProgressKey(std::string_view key) {
@@ -80,6 +86,7 @@ absl::Status OffsetState::Load() {
     SweepLater(deletion.value.topic_id);
     if (!HasTopicId(deletion.value.topic_id)) subscriptions_.VoidTopic(deletion.value.topic_id, deletion.position);
   }
+  FULMAR_ASSIGN_OR_RETURN(move_, ReadMove());
   return ledger_.Load();
 }
 
@@ -152,7 +159,14 @@ absl::Status OffsetState::LoadOne(std::string_view key, std::string_view value) 
 absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgress(std::string_view shard) const { return ReadProgressBelow(index::ShardProgressPrefix(shard)); }
 
 absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgress(std::string_view shard, std::string_view group, uint32_t topic_id) const {
-  return ReadProgressBelow(index::ShardTopicProgressPrefix(shard, group, topic_id));
+  FULMAR_ASSIGN_OR_RETURN(std::vector<QueueProgress> all, ReadProgressBelow(index::ShardTopicProgressPrefix(shard, group, topic_id)));
+  if (move_ && group == move_->to) {
+    FULMAR_ASSIGN_OR_RETURN(std::vector<QueueProgress> left, ReadProgressBelow(index::ShardTopicProgressPrefix(shard, move_->from, topic_id)));
+    std::ranges::move(left, std::back_inserter(all));
+    SortLikeRows(all);
+  }
+  std::erase_if(all, [group](const QueueProgress& entry) { return entry.group != group; });
+  return all;
 }
 
 absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadClaimed(std::string_view shard) const {
@@ -179,19 +193,26 @@ absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadClaimed(std::string_
 }
 
 absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadClaimedGroup(std::string_view shard, std::string_view group) const {
-  FULMAR_ASSIGN_OR_RETURN(std::vector<QueueProgress> claimed, ReadProgressBelow(index::ShardGroupProgressPrefix(shard, group), kMostRowsOfGroup));
+  if (IsMoving(group)) return absl::OutOfRangeError("the progress is being moved to another name");
+  FULMAR_ASSIGN_OR_RETURN(std::vector<QueueProgress> claimed, ReadProgressBelow(index::ShardGroupProgressPrefix(shard, group), kMostRowsOfGroup, kMostBytesOfGroup));
   std::erase_if(claimed, [this](const QueueProgress& entry) { return IsOfDeletedTopic(entry); });
   FULMAR_ASSIGN_OR_RETURN(const std::vector<QueueProgress> lineage, ReadProgress(shard, index::kLineageGroup, 0));
   claimed.insert(claimed.end(), lineage.begin(), lineage.end());
   return claimed;
 }
 
-absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgressBelow(const std::string& prefix, size_t most) const {
+absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgressBelow(const std::string& prefix, size_t most, size_t most_bytes) const {
   // A row is a tenth of what it is decoded to, so it is cheaper to collect these first than to let `all` grow.
   std::deque<std::string> rows;
+  // On a reader thread, a move can begin or end at any time. One that the rows show is there before or after.
+  FULMAR_ASSIGN_OR_RETURN(std::optional<ProgressMove> move, ReadMove());
   const auto it = kv_.Scan(prefix, index::PrefixEnd(prefix));
-  for (; it->Valid(); it->Next()) {
-    if (rows.size() == most) return absl::OutOfRangeError(absl::StrCat("there are more than ", most, " entries of progress"));
+  if (!move) {
+    FULMAR_ASSIGN_OR_RETURN(move, ReadMove());
+  }
+  for (size_t bytes = 0; it->Valid(); it->Next()) {
+    bytes += it->value().size();
+    if (rows.size() == most || bytes > most_bytes) return absl::OutOfRangeError(absl::StrCat("there are more than ", most, " entries or ", most_bytes, " bytes of progress"));
     rows.emplace_back(it->value());
   }
   FULMAR_RETURN_IF_ERROR(it->status());
@@ -200,7 +221,9 @@ absl::StatusOr<std::vector<QueueProgress>> OffsetState::ReadProgressBelow(const 
   for (; !rows.empty(); rows.pop_front()) {
     FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(rows.front()));
     FULMAR_ASSIGN_OR_RETURN(all.emplace_back(), index::DecodeProgress(stored.body));
+    if (move && all.back().group == move->from && stored.position < move->position) all.back().group = move->to;
   }
+  if (move) SortLikeRows(all);
   return all;
 }
 
@@ -338,7 +361,7 @@ absl::Status OffsetState::Apply(const log::AppliedEntry& entry, const Publish& p
   }
   index::PutApplied(batch_, {.index = entry.index, .term = entry.term, .position = entry.end});
   WriteBatch();
-  if (sweeps() && sweep_from_.empty()) SweepSome();
+  if (sweeps() && !moves_progress() && sweep_from_.empty()) SweepSome();
   for (const DefinitionEvent& event : std::exchange(events_, {})) publish(event);
   return absl::OkStatus();
 }
@@ -358,7 +381,7 @@ absl::Status OffsetState::ApplyRecord(const log::AppliedRecord& record) {
     }
     case RecordType::kGroupDefinitionRenamed: {
       FULMAR_ASSIGN_OR_RETURN(RenamedGroupRecord renamed, DecodeRenamedGroupRecord(body));
-      FULMAR_RETURN_IF_ERROR(RenameGroup(renamed.from, renamed.to.group.name));
+      FULMAR_RETURN_IF_ERROR(RenameGroup(renamed.from, renamed.to.group.name, record.position));
       ApplyGroup(std::move(renamed.to), record.position);
       return absl::OkStatus();
     }
@@ -447,26 +470,6 @@ void OffsetState::EraseGroup(const std::string& name) {
   groups_.erase(name);
 }
 
-// The rows keep their positions, so compaction writes them again before their records go.
-absl::Status OffsetState::RenameGroup(const std::string& from, const std::string& to) {
-  WriteBatch();  // as in RemoveProgressOfGroup()
-  EraseGroup(from);
-  subscriptions_.RenameGroup(from, to, batch_);
-  for (const std::string& shard : ShardsWithProgress()) {
-    const std::string prefix = index::ShardGroupProgressPrefix(shard, from);
-    const auto row = kv_.Scan(prefix, index::PrefixEnd(prefix));
-    for (; row->Valid(); row->Next()) {
-      FULMAR_ASSIGN_OR_RETURN(const index::Stored stored, index::DecodeStored(row->value()));
-      FULMAR_ASSIGN_OR_RETURN(QueueProgress progress, index::DecodeProgress(stored.body));
-      progress.group = to;
-      batch_.Put(absl::StrCat(index::ShardGroupProgressPrefix(shard, to), row->key().substr(prefix.size())), EncodeStored(stored.position, index::Encode(progress)));
-      batch_.Delete(row->key());
-    }
-    FULMAR_RETURN_IF_ERROR(row->status());
-  }
-  return absl::OkStatus();
-}
-
 void OffsetState::Count(const GroupDefinition& group, int more) {
   more > 0 ? deleted_.Add(group) : deleted_.Remove(group);
   if (more > 0) group_names_[index::IdOf(group)] = group.name;
@@ -506,6 +509,7 @@ void OffsetState::ApplySubscription(const SubscriptionRecord& record, LogPositio
     events_.push_back({.kind = DefinitionEvent::kSubscription, .subscription = subscription});
   if (!subscription.removed) return;
   WriteBatch();  // as for a group
+  FinishMoveOf(subscription.group);
   for (const std::string& shard : ShardsWithProgress()) {
     const std::string prefix = index::ShardTopicProgressPrefix(shard, subscription.group, subscription.topic_id);
     batch_.DeleteRange(prefix, index::PrefixEnd(prefix));
@@ -573,6 +577,7 @@ void OffsetState::ApplyProgress(const ProgressRecord& record, LogPosition positi
     const auto key_of = [&](uint64_t changes) {
       return index::ShardProgressKey(record.shard, entry.group, {entry.topic_id, entry.queue}, entry.instance, changes);
     };
+    if (IsMoving(entry.group)) MoveQueueOf(record.shard, entry);
     // A write that the network held back, while its sender had given it up and written again.
     const std::string whole = key_of(0);
     if (KeptSequence(whole) > entry.sequence) continue;
@@ -641,6 +646,7 @@ std::vector<std::string> OffsetState::ShardsWithProgress() const {
 // the entry is applied again as a whole, with the same end.
 void OffsetState::RemoveProgressOfGroup(std::string_view group) {
   WriteBatch();
+  FinishMoveOf(group);
   for (const std::string& shard : ShardsWithProgress()) {
     const std::string prefix = index::ShardGroupProgressPrefix(shard, group);
     batch_.DeleteRange(prefix, index::PrefixEnd(prefix));
@@ -650,6 +656,7 @@ void OffsetState::RemoveProgressOfGroup(std::string_view group) {
 
 void OffsetState::SweepSome() {
   constexpr int kRowsAtOnce = 512;
+  if (move_) return GoOnMoving(kRowsAtOnce);
   if (subscriptions_.has_void_rows()) {
     for (const index::SubscriptionId& id : subscriptions_.ForgetSomeVoid()) batch_.Delete(index::SubscriptionKey(id.group, id.topic_id));
     return WriteBatch();

@@ -62,7 +62,9 @@ class OffsetState {
   absl::Status Apply(const log::AppliedEntry& entry, const std::function<void(const index::DefinitionEvent&)>& publish);
 
   // The progress of deleted topics goes in slices, because it lies between that of all others, and so do the subscriptions of a crowded one. Apply() does the first one. Nothing reads or carries what is left.
-  bool sweeps() const { return !swept_topics_.empty() || subscriptions_.has_void_rows(); }
+  bool sweeps() const { return moves_progress() || !swept_topics_.empty() || subscriptions_.has_void_rows(); }
+  // The same slices move the progress of a group that has got another name (progress_moves.cc). Readers see it under the new name at once.
+  bool moves_progress() const { return move_.has_value(); }
   void SweepSome();
   bool IsOfDeletedTopic(const index::QueueProgress& progress) const { return progress.topic_id != 0 && !HasTopicId(progress.topic_id); }
 
@@ -129,7 +131,24 @@ class OffsetState {
   // Both remove only the definition.
   void EraseTopic(std::string name);
   void EraseGroup(const std::string& name);
-  absl::Status RenameGroup(const std::string& from, const std::string& to);
+  // progress_moves.cc
+  struct ProgressMove {
+    std::string from, to;
+    LogPosition position;  // of the renaming; later rows under the old name belong to another group
+    std::string next_key;  // no row below it is left to move
+    std::vector<std::string> shards = {};  // that had progress; empty until the first slice
+  };
+  absl::Status RenameGroup(const std::string& from, const std::string& to, LogPosition position);
+  absl::StatusOr<std::optional<ProgressMove>> ReadMove() const;
+  bool IsMoving(std::string_view group) const { return move_ && (group == move_->from || group == move_->to); }
+  // Moves rows of the shard in [begin, end) while `budget` lasts. Returns the key at which it has stopped, or nothing.
+  absl::StatusOr<std::optional<std::string>> MoveRows(const ProgressMove& move, std::string_view shard, const std::string& begin, const std::string& end, int64_t& budget);
+  // Returns whether all rows are moved.
+  absl::StatusOr<bool> MoveRows(ProgressMove& move, int64_t budget);
+  void GoOnMoving(int64_t budget);
+  // These two come before anything else changes the progress of that group, or of that queue.
+  void FinishMoveOf(std::string_view group);
+  void MoveQueueOf(const std::string& shard, const index::QueueProgress& entry);
   void ApplyGroup(GroupRecord record, LogPosition position);
   void ApplySubscription(const SubscriptionRecord& record, LogPosition position);
   absl::Status ApplyFormat(std::string_view body, LogPosition position);
@@ -153,7 +172,7 @@ class OffsetState {
   absl::Status LoadRows(index::KvStore::Iterator& rows);
   void WriteBatch();
   absl::Status LoadOne(std::string_view key, std::string_view value);
-  absl::StatusOr<std::vector<index::QueueProgress>> ReadProgressBelow(const std::string& prefix, size_t most = SIZE_MAX) const;
+  absl::StatusOr<std::vector<index::QueueProgress>> ReadProgressBelow(const std::string& prefix, size_t most = SIZE_MAX, size_t most_bytes = SIZE_MAX) const;
 
   index::KvStore& kv_;
   const size_t max_deletions_;
@@ -162,6 +181,7 @@ class OffsetState {
   absl::flat_hash_map<std::string, uint64_t> sequences_in_batch_;  // of whole copies of progress, by their keys
   bool changes_in_batch_ = false;                  // copies of progress that say only what changed
   absl::btree_set<uint32_t> swept_topics_, next_swept_topics_;  // in this pass over all progress, and in the next one
+  std::optional<ProgressMove> move_;
   std::string sweep_from_;                         // empty before a pass
   std::vector<index::DefinitionEvent> events_;     // of that entry
   Held<DefinitionCounters> counters_;

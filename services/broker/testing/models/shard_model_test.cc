@@ -169,6 +169,8 @@ void ModelRun::Build() {
   options.error_delay = absl::ZeroDuration();
   options.priority_age_step = absl::Seconds(5);
   options.index_flush_interval = absl::Seconds(1 + Below(30));
+  // In half of the runs, even little progress is saved in changes and parts.
+  if (const int64_t drawn = absl::ToInt64Seconds(options.index_flush_interval); drawn % 2 == 0) options.progress_part_size = 2 + drawn / 4;
   if (retention_) {
     options.retention_time = options.retention_keep_unconsumed = absl::Minutes(2);
     options.retention_check_interval = absl::Seconds(10);

@@ -1,0 +1,71 @@
+#ifndef FULMAR_BROKER_QUEUE_SPLIT_MAP_H_
+#define FULMAR_BROKER_QUEUE_SPLIT_MAP_H_
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
+
+namespace fulmar::broker {
+
+// A hash map with integer keys that grows and shrinks in short steps. To rehash a million elements would take 100 ms,
+// so a large one consists of 256 tables. It has the names of the standard maps, and pointers instead of iterators.
+// Adding or erasing an element makes all references void.
+template <class Key, class Value>
+class SplitMap {
+ public:
+  using Element = std::pair<const Key, Value>;
+
+  // NOLINTBEGIN(readability-identifier-naming)
+  size_t size() const { return size_; }
+  static constexpr Element* end() { return nullptr; }
+  Element* find(Key key) {
+    Table& table = TableOf(key);
+    const auto found = table.find(key);
+    return found == table.end() ? nullptr : &*found;
+  }
+  const Element* find(Key key) const { return const_cast<SplitMap&>(*this).find(key); }
+  bool contains(Key key) const { return find(key) != nullptr; }
+  Value& at(Key key) { return TableOf(key).at(key); }
+  const Value& at(Key key) const { return const_cast<SplitMap&>(*this).at(key); }
+
+  std::pair<Element*, bool> try_emplace(Key key) {
+    if (small_.size() == kSplitAt) Split();
+    const auto [element, is_new] = TableOf(key).try_emplace(key);
+    size_ += is_new ? 1 : 0;
+    return {&*element, is_new};
+  }
+  Value& operator[](Key key) { return try_emplace(key).first->second; }
+
+  void erase(Key key) {
+    Table& table = TableOf(key);
+    size_ -= table.erase(key);
+    if (size_ == 0) large_ = nullptr;
+    if (size_ > 0 ? table.size() < table.capacity() / 16 : small_.capacity() > 16) TableOf(key).rehash(0);
+  }
+  void clear() { *this = {}; }
+  // NOLINTEND(readability-identifier-naming)
+
+ private:
+  using Table = absl::flat_hash_map<Key, Value>;
+  static constexpr size_t kSplitAt = 7000, kTables = 256;
+
+  Table& TableOf(Key key) {
+    return large_ == nullptr ? small_ : (*large_)[(static_cast<uint64_t>(key) * 0x9e3779b97f4a7c15) >> 56];
+  }
+  [[gnu::noinline]] void Split() {
+    large_ = std::make_unique<std::array<Table, kTables>>();
+    for (auto& [key, value] : std::exchange(small_, {})) TableOf(key).emplace(key, std::move(value));
+  }
+
+  Table small_;  // is empty while there are large ones
+  std::unique_ptr<std::array<Table, kTables>> large_;
+  size_t size_ = 0;
+};
+
+}  // namespace fulmar::broker
+
+#endif  // FULMAR_BROKER_QUEUE_SPLIT_MAP_H_

@@ -1,0 +1,271 @@
+// Progress with very many messages in flight is saved in changes and parts, and taken over in slices.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "services/broker/testing/shard_held_testing.h"
+#include "services/common/base/format_version.h"
+#include "services/common/threads/long_work.h"
+#include "services/index/deleted.h"
+
+namespace fulmar::broker {
+namespace {
+
+constexpr int64_t kPartSize = 256, kMostVisitsInStep = 4000;
+constexpr absl::Duration kWait = absl::Hours(1);
+
+// The parameter says whether the topic has message groups.
+class LargeProgressTest : public ShardHeldTest, public testing::WithParamInterface<bool> {
+ protected:
+  LargeProgressTest() {
+    world.options.progress_part_size = kPartSize;
+    Topic("t", GetParam() ? index::TopicType::kFifo : index::TopicType::kNormal).queues = 1;
+  }
+
+  void Send(const std::vector<std::string>& bodies) {
+    SendCommand command = GetParam() ? ShardWorld::MakeFifo("t", bodies) : ShardWorld::MakeSend("t", bodies, "");
+    const auto send = [&](auto done) { world.shard->Send(std::move(command), std::move(done)); };
+    ASSERT_TRUE(world.Ask<std::vector<SendOutcome>>(send).ok());
+  }
+  // So many messages wait for an hour. In order, another one waits behind each.
+  void Block(size_t messages) {
+    for (int number = 0; number < (GetParam() ? 2 : 1); ++number) {
+      for (size_t first = 0; first < messages; first += 100) {
+        std::vector<std::string> bodies;
+        for (size_t i = first; i < first + 100; ++i) bodies.push_back(absl::StrCat(i, "-", number));
+        Send(bodies);
+        blocked_ += bodies.size();
+      }
+      const ReceiveCommand command{.max_messages = 32, .invisible_duration = kWait, .wait = absl::Seconds(1)};
+      while (world.Receive("t", "g", command).ok()) {
+      }
+    }
+    world.scheduler.RunFor(absl::Seconds(1));
+  }
+  // A new message is sent and acknowledged. Earlier ones of its kind may come again, but no blocked one.
+  void PassNewMessage() {
+    const std::string body = absl::StrCat("free", ++passed_, "-0");
+    Send({body});
+    const std::vector<Delivered> got =
+        world.Receive("t", "g", {.max_messages = 32, .invisible_duration = absl::Seconds(10), .wait = absl::Seconds(5)})
+            .value();
+    for (const Delivered& message : got) {
+      ASSERT_TRUE(ShardWorld::Body(message).starts_with("free")) << ShardWorld::Body(message);
+      ASSERT_TRUE(world.Ack("t", "g", message.receipt_handle).ok());
+    }
+  }
+  void ExpectBlockedOnesComeOnceAndInOrder() {
+    world.scheduler.RunFor(kWait);
+    std::map<std::string, int> next;
+    size_t messages = 0;
+    for (const std::string& body : world.Drain("t", "g")) {
+      if (body.starts_with("free")) continue;
+      const std::string line = body.substr(0, body.find('-'));
+      ASSERT_EQ(body, absl::StrCat(line, "-", next[line]++));
+      ++messages;
+    }
+    EXPECT_EQ(messages, blocked_);
+  }
+  int64_t MostVisitsWithin(absl::Duration time) {
+    int64_t most = 0, before = common::Visits();
+    const auto after_each_task = [&] {
+      most = std::max(most, common::Visits() - std::exchange(before, common::Visits()));
+      return false;
+    };
+    world.scheduler.RunUntil(after_each_task, time);
+    return most;
+  }
+  void KillAfterTasks(int tasks) {
+    world.scheduler.RunUntil([&tasks] { return tasks-- == 0; }, absl::Milliseconds(200));
+    world.Kill();
+  }
+  // Kills the first whole save of a leader, after one more task each time.
+  void CrashInEachStepOfSaving(bool service_is_away) {
+    for (int tasks = 0; tasks < 60 && !HasFatalFailure(); ++tasks) {
+      world.progress.away = service_is_away;
+      PassNewMessage();
+      KillAfterTasks(tasks);
+      world.progress.away = false;
+      world.Start();
+    }
+  }
+
+  size_t blocked_ = 0, passed_ = 0;
+};
+
+TEST_P(LargeProgressTest, AFlushWritesOnlyWhatHasChanged) {
+  world.Start();
+  Block(3000);
+  const size_t before = world.progress.bytes;
+
+  for (int i = 0; i < 20; ++i) {
+    PassNewMessage();
+    world.scheduler.RunFor(absl::Milliseconds(100));
+  }
+
+  EXPECT_LT(world.progress.bytes - before, 20 * 200U);
+}
+
+TEST_P(LargeProgressTest, ANewLeaderTakesItOverAndSavesItInBoundedSteps) {
+  world.Start();
+  Block(8000);
+  world.Kill();
+
+  world.Start(/*wait=*/false);
+  EXPECT_LE(MostVisitsWithin(absl::Seconds(3)), kMostVisitsInStep);
+  PassNewMessage();
+  world.scheduler.RunFor(absl::Seconds(1));
+
+  for (const auto& [key, copy] : world.progress.kept) EXPECT_LE(index::EntriesOf(copy), size_t{2 * kPartSize});
+  EXPECT_LE(MostVisitsWithin(kWait), kMostVisitsInStep);  // All fall due together.
+  ExpectBlockedOnesComeOnceAndInOrder();
+}
+
+TEST_P(LargeProgressTest, ACrashInEachStepOfTakingItOverChangesNothing) {
+  world.Start();
+  Block(2000);
+  world.Kill();
+
+  for (int tasks = 0; tasks < 80; ++tasks) {
+    world.Start(/*wait=*/false);
+    KillAfterTasks(tasks);
+  }
+
+  world.Start();
+  PassNewMessage();
+  ExpectBlockedOnesComeOnceAndInOrder();
+}
+
+TEST_P(LargeProgressTest, ACrashInEachStepOfSavingItChangesNothing) {
+  world.Start();
+  Block(1000);
+
+  CrashInEachStepOfSaving(/*service_is_away=*/false);
+  CrashInEachStepOfSaving(/*service_is_away=*/true);
+
+  ExpectBlockedOnesComeOnceAndInOrder();
+}
+
+TEST_P(LargeProgressTest, AnOffsetServiceThatWasAwayGetsItInParts) {
+  world.Start();
+  ASSERT_FALSE(world.Receive("t", "g").ok());
+  world.progress.away = true;
+  Block(2000);
+
+  world.progress.away = false;
+  world.scheduler.RunFor(absl::Seconds(5));
+
+  std::vector<index::QueueProgress> rows;
+  for (const auto& [key, copy] : world.progress.kept) rows.push_back(copy);
+  EXPECT_EQ(index::MergeChanges(rows).at(0).in_flight.size(), 2000U);
+  EXPECT_TRUE(std::ranges::all_of(rows, [](const auto& row) { return index::EntriesOf(row) <= 2 * kPartSize; }));
+}
+
+TEST_P(LargeProgressTest, ThePeriodicCopiesInTheLogAreChangesAndSuffice) {
+  world.options.progress_copy_interval = absl::Seconds(1);
+  world.Start();
+  Block(3000);
+  world.scheduler.RunFor(absl::Seconds(3));
+  const LogPosition before = world.Status().log.end;
+
+  for (int i = 0; i < 5; ++i) {
+    PassNewMessage();
+    world.scheduler.RunFor(absl::Seconds(2));
+  }
+
+  EXPECT_LT(world.Status().log.end.value - before.value, 5 * 2000);
+  world.Kill();
+  world.progress.kept.clear();
+  world.Start();
+  PassNewMessage();
+  ExpectBlockedOnesComeOnceAndInOrder();
+}
+
+TEST_P(LargeProgressTest, BeforeAnUpgradeIsFinalNothingIsWrittenThatTheLastReleaseCannotRead) {
+  world.definitions.format_version = kOldestRunningFormat;
+  world.Start();
+  ASSERT_EQ(world.Status().format_version, kOldestRunningFormat);
+  Block(2000);
+  PassNewMessage();
+  world.scheduler.RunFor(absl::Seconds(1));
+
+  for (const auto& [key, copy] : world.progress.kept)
+    EXPECT_TRUE(copy.part == index::Part::kNone && copy.whole_at == 0 && !(copy.ordered && copy.changes_since != 0));
+
+  world.definitions.RaiseFormat(kNewestFormatVersion, [](const auto&) {});
+  world.scheduler.RunFor(absl::Seconds(1));
+  PassNewMessage();
+  world.scheduler.RunFor(absl::Seconds(1));
+  world.Kill();
+  world.Start();
+  ExpectBlockedOnesComeOnceAndInOrder();
+}
+
+INSTANTIATE_TEST_SUITE_P(InOrderOrNot, LargeProgressTest, testing::Bool());
+
+// A broadcast group with 6,400 places, whose even clients have acknowledged everything.
+class WideGroupTest : public LargeProgressTest {
+ protected:
+  static constexpr size_t kClients = 200, kQueues = 32;
+
+  void SetUp() override {
+    world.definitions.topics.at("t").queues = kQueues;
+    world.definitions.groups["g"] = group_;
+    world.Start();
+    for (size_t i = 0; i < kClients; ++i) ASSERT_FALSE(Receive(i).ok());
+    for (size_t i = 0; i < kQueues; ++i) {
+      SendCommand command = ShardWorld::MakeSend("t", {"x"}, "");
+      command.queue = static_cast<int32_t>(i);
+      world.shard->Send(std::move(command), [](const auto&) {});
+    }
+    world.scheduler.RunFor(absl::Seconds(2));
+    for (size_t i = 0; i < kClients; i += 2) {
+      for (const Delivered& message : Receive(i).value()) ASSERT_TRUE(world.Ack("t", "g", message.receipt_handle).ok());
+    }
+  }
+  absl::StatusOr<std::vector<Delivered>> Receive(size_t client) {
+    return world.Receive("t", "g", {.client = {.client_id = absl::StrCat("host-", client, "@1")}, .max_messages = 32});
+  }
+  void Delete() {
+    const index::Deleted deleted = index::SetAside("g", 0, world.clock.Now());
+    world.definitions.UpdateGroup(index::Hidden(group_, deleted), [](const auto&) {});
+  }
+  void BringBackAndExpectAllProgress() {
+    world.definitions.UpdateGroup(index::Named(group_, "g"), [](const auto&) {});
+    world.scheduler.RunFor(absl::Seconds(2));
+    for (size_t i = 0; i < kClients; ++i)
+      ASSERT_EQ(Receive(i).value_or(std::vector<Delivered>()).size(), i % 2 == 0 ? 0 : kQueues) << i;
+  }
+
+  const index::GroupDefinition group_{.name = "g", .mode = index::ConsumeMode::kBroadcast};
+};
+
+TEST_P(WideGroupTest, ItsDeletionTakesBoundedStepsAndKeepsAllProgress) {
+  world.scheduler.RunFor(absl::Seconds(2));
+
+  Delete();
+
+  EXPECT_LE(MostVisitsWithin(absl::Seconds(2)), kMostVisitsInStep);
+  BringBackAndExpectAllProgress();
+}
+
+TEST_P(WideGroupTest, ItCanComeBackBeforeTheSlicesAreOver) {
+  Delete();
+  const int64_t before = common::Visits();
+  ASSERT_TRUE(world.scheduler.RunUntil([before] { return common::Visits() > before + 3000; }, absl::Seconds(1)));
+
+  BringBackAndExpectAllProgress();
+}
+
+INSTANTIATE_TEST_SUITE_P(Unordered, WideGroupTest, testing::Values(false));
+
+}  // namespace
+}  // namespace fulmar::broker
