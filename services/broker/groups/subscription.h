@@ -49,7 +49,9 @@ class SubscribedQueue {
 
  public:
   // If the subscription has channels(), `in_order` is a ChannelStore.
-  SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cursor, std::unique_ptr<MessageGroups> in_order);
+  // Without `restored` progress, which borrows `in_order`, it begins at `cursor`.
+  SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cursor, std::unique_ptr<MessageGroups> in_order,
+                  std::unique_ptr<GroupQueue> restored = nullptr);
 
   Subscription& subscription;
   Queue& queue;
