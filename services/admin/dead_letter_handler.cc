@@ -48,7 +48,7 @@ bool MaySendAll(const security::Caller& caller, const admin::v1::RetryDeadLetter
 admin::v1::DismissDeadLettersResponse DismissedProto(const std::string& shard, const broker::RetriedLetters& letters) {
   admin::v1::DismissDeadLettersResponse response;
   for (const broker::RetriedLetter& one : letters.results)
-    *response.add_letters() = ToProto(shard, one.letter, /*body_bytes=*/0);
+    *response.add_letters() = admin::ToProto(shard, one.letter, /*body_bytes=*/0);
   if (letters.next) response.set_next_page(ToText(RetryPage{shard, *letters.next}));
   return response;
 }

@@ -90,6 +90,7 @@ fulmar_library(fulmar_broker HOT
     base/attempts.cc
     base/retry_topics.cc
     delivery/delivery_of_retries.cc
+    delivery/delivery_with_sieve.cc
     delivery/retry_finder.cc
     delivery/retry_owners.cc
     settle/dead_letter_redrives.cc

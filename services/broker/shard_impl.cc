@@ -2,6 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/oldest_message.h"
+#include "services/broker/base/patience.h"
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/parts/inspection.h"
 #include "services/broker/state/records.h"
@@ -441,7 +442,7 @@ void ShardImpl::SetSymptom(log::Symptom symptom, bool is_present) {
 // ---- the end
 
 void ShardImpl::Stop(absl::AnyInvocable<void() &&> done) {
-  context_.Post([this, done = std::move(done)]() mutable {
+  auto stop = [this, done = std::move(done)]() mutable {
     if (phase_ == Phase::kStopped) return std::move(done)();
     on_stopped_.push_back(std::move(done));
     if (phase_ == Phase::kStopping) return;
@@ -455,6 +456,11 @@ void ShardImpl::Stop(absl::AnyInvocable<void() &&> done) {
     // The offset service, or the own log while it is away; twice the time that a write may take covers both.
     rules_.progress.WhenAllKept([this](const absl::Status&) { FinishStop(); });
     context_.After(2 * context_.options.progress_write_timeout, [this] { FinishStop(); });
+  };
+  context_.Post([this, stop = std::move(stop)]() mutable {
+    context_.is_about_to_stop = true;
+    if (!context_.copies.any()) return stop();
+    context_.copies.WhenNone(AtTheLatestAfter(context_, context_.options.progress_write_timeout, std::move(stop)));
   });
 }
 

@@ -102,9 +102,9 @@ class ShardImpl final : public Shard, private log::StateMachine {
 
   // DeadLetterCalls
   void RetryDeadLetters(RetryLettersCommand command, Done<RetriedLetters> done) override;
-  void StoreRetry(std::string group, std::string copy, DoneStatus done) override;
-  void StoreRedrive(std::string topic, std::string copy, DoneStatus done) override;
-  void MarkRetried(LettersOf letters, LetterPlace place, DoneStatus done) override;
+  void StoreRetries(std::string group, std::vector<std::string> copies, Done<size_t> done) override;
+  void StoreRedrives(std::string topic, std::vector<std::string> copies, Done<size_t> done) override;
+  void MarkRetried(LettersOf letters, std::vector<LetterPlace> places, DoneStatus done) override;
   void DismissLetters(LettersOf letters, std::vector<LetterPlace> places, DoneStatus done) override;
 
   // ChannelCalls

@@ -52,6 +52,11 @@ struct ShardOptions {
   // further ones are refused.
   size_t max_subscriptions = 1'000'000;
 
+  // Memory for the messages that are out or wait for a retry, in all groups (groups/waiting_work.h).
+  int64_t waiting_work_bytes = 1 << 30;
+  // Memory for the tables that make dedup windows cheap (state/dedup_runs.h).
+  size_t dedup_table_bytes = 128 << 20;
+
   // Quotas a second: the defaults of topics and groups, and of every client id for its sends and for its deliveries. 0: no bound.
   index::RateQuota topic_quota, group_quota, client_quota;
 
@@ -69,6 +74,7 @@ struct ShardOptions {
   absl::Duration progress_flush_interval = absl::Milliseconds(100);
   absl::Duration progress_write_timeout = absl::Seconds(2);  // then the offset service counts as away
   absl::Duration progress_copy_interval;                     // into the own log, for restoring from it alone; 0: never
+  int64_t progress_part_size = 8192;  // messages or lines in one stored copy (queue/copy_chain.h); other values are for tests
   absl::Duration progress_max_backoff = absl::Seconds(2);
 
   // The delay levels of classic clients, which their retries use. Empty: the default delays of a group.

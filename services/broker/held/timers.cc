@@ -23,10 +23,10 @@ constexpr size_t kMostLaneReads = 16;
 // Messages that are handed out together share their look-ups, so this many of them cost as much as a single one.
 constexpr size_t kFiredPerLookUp = 4;
 // A turn or a read costs some microseconds however small it is, so none is made smaller than this.
-constexpr size_t kSmallestShare = 16;
+constexpr size_t kFewestOfLane = 16;
 
 // Returns how many messages a lane reads ahead, if so many lanes share the memory for 65,536 of them.
-size_t AheadOfEach(size_t lanes) { return std::clamp<size_t>(65536 / lanes, kSmallestShare, 2048); }
+size_t AheadOfEach(size_t lanes) { return std::clamp<size_t>(65536 / lanes, kFewestOfLane, 2048); }
 
 HeldDue LastOfMillisecond(int64_t ms) { return {ms, INT64_MAX}; }
 
@@ -145,7 +145,7 @@ HeldDue HeldTimers::LimitOf(const Lane& lane, int64_t now_ms) const {
 size_t HeldTimers::TakeTurn(Lane& lane, int64_t now_ms) {
   if (lane.ahead.empty()) ReadAhead(lane);
   // A round hands out about as many as may be under way, however many lanes it has.
-  const size_t share = std::min(std::max(bounds_.under_way / lanes_in_round_, kSmallestShare), bounds_.at_once);
+  const size_t share = std::min(std::max(bounds_.under_way / lanes_in_round_, kFewestOfLane), bounds_.at_once);
   const HeldDue limit = LimitOf(lane, now_ms);
   std::vector<Due> due;
   due.reserve(std::min(share, lane.ahead.size()));

@@ -60,6 +60,8 @@ fulmar_test(shard_batches_test SRCS shard_batches_test.cc DEPS fulmar_shard_worl
 fulmar_test(shard_steps_test SRCS ../api/counts_by_group_test.cc shard_steps_test.cc DEPS fulmar_shard_world)
 set_tests_properties(shard_steps_test PROPERTIES COST 60)  # long tests start first
 fulmar_test(shard_background_writes_test SRCS shard_background_writes_test.cc DEPS fulmar_shard_world)
+# Progress that is saved in parts and taken over in slices.
+fulmar_test(shard_large_progress_test SRCS shard_large_progress_test.cc DEPS fulmar_shard_world)
 # A program of its own, because it replaces operator new.
 fulmar_test(allocations_test SRCS allocations_test.cc DEPS fulmar_broker_stream fulmar_shard_world)
 
@@ -69,7 +71,7 @@ fulmar_test(lookups_test SRCS ../lookups_test.cc DEPS fulmar_shard_world)
 fulmar_test(shard_by_offset_test SRCS shard_group_calls_test.cc models/shard_model_pulls_test.cc shard_pulls_test.cc DEPS fulmar_shard_world)
 
 # Failed messages of groups with both kinds of members.
-fulmar_test(shard_retries_test SRCS ../settle/waiting_retries_test.cc shard_retries_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_retries_test SRCS ../settle/dead_letter_retries_test.cc ../settle/waiting_retries_test.cc shard_retries_test.cc DEPS fulmar_shard_world)
 fulmar_test(shard_remedies_test SRCS shard_remedies_test.cc DEPS fulmar_shard_world)
 
 # Delayed messages, recall, transactions; the same way.
@@ -77,6 +79,7 @@ fulmar_test(shard_held_test HOT
   SRCS
     ../held/producers_test.cc
     ../state/held_records_test.cc
+    shard_lanes_test.cc
     shard_timers_test.cc
     shard_transaction_programs_test.cc
     models/shard_transactions_model_test.cc
