@@ -81,6 +81,8 @@ MessageStage StageOf(const HeldState& state) {
   return MessageStage::kRecalled;
 }
 
+}  // namespace
+
 // ---- the index, on a reader thread
 
 // A FindPlace in this shard.
@@ -112,6 +114,8 @@ class FindSource {
   // A slice may have fewer candidates than `wanted`, or none, without being the last.
   virtual absl::StatusOr<FindSlice> Next(index::KvStore& kv, size_t wanted) = 0;
 };
+
+namespace {
 
 class FindByHash final : public FindSource {
  public:
@@ -465,16 +469,12 @@ size_t Lookups::SizeOfRun(Search& search) {
 }
 
 void Lookups::ReadEntries(Search& search) {
-  std::vector<MessageToRead> unread;
+  const FindCandidate* const candidates = &search.slice.candidates[search.next];
+  std::vector<std::pair<LogPosition, size_t>> cold;  // with their numbers in the run
   for (size_t i = 0; i < search.run.size(); ++i) {
-    const FindCandidate& candidate = search.slice.candidates[search.next + i];
-    const index::QueueId queue{search.topic_id, candidate.place.queue};
-    if (std::optional<common::SharedBytes> record = TryReadMessage(context_, queue, candidate.entry)) {
-      search.run[i] = FoundInQueue(candidate, *std::move(record));
-      continue;
-    }
-    if (unread.empty()) unread.reserve(search.run.size() - i);
-    unread.push_back({.queue = queue, .entry = candidate.entry, .number = i});
+    std::optional<common::SharedBytes> record = TryReadMessage(context_, {search.topic_id, candidates[i].place.queue}, candidates[i].entry);
+    if (record) search.run[i] = FoundInQueue(candidates[i], *std::move(record));
+    else cold.emplace_back(candidates[i].entry.record(), i);
   }
   auto test = [this, id = search.id](std::vector<MessageToRead> messages = {}) {
     Search* const still = Get(id);
@@ -482,10 +482,11 @@ void Lookups::ReadEntries(Search& search) {
     for (MessageToRead& message : messages) still->run[message.number] = FoundInQueue(still->slice.candidates[still->next + message.number], std::move(message.body));
     TestRun(*still);
   };
-  if (unread.empty()) return context_.Post(test);
-  // The log reads records with one call if they are asked for in its own order.
-  const auto position = [](const MessageToRead& message) { return message.entry.record(); };
-  if (!std::ranges::is_sorted(unread, {}, position)) std::ranges::sort(unread, {}, position);
+  if (cold.empty()) return context_.Post(test);
+  std::ranges::sort(cold);  // The log reads records with one call if they are asked for in its own order.
+  std::vector<MessageToRead> unread;
+  unread.reserve(cold.size());
+  for (const auto& [position, i] : cold) unread.push_back({.queue = {search.topic_id, candidates[i].place.queue}, .entry = candidates[i].entry, .number = i});
   ReadMessages(context_, std::move(unread), test);
 }
 

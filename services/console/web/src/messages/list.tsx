@@ -48,14 +48,13 @@ export const messageColumns: Column<StoredMessage>[] = [
 
 interface PageOptions {
   page?: string;
-  hasWholeBodies?: boolean;
+  bodyBytes?: number;
   signal?: AbortSignal;
 }
 
-/** One page of a search, the newest first, and usually with only the beginning of each body. It may be empty. */
-export function searchPage(search: Search, { page = "", hasWholeBodies, signal }: PageOptions = {}) {
+/** One page of a search, the newest first, with only the beginning of each body. It may be empty. */
+export function searchPage(search: Search, { page = "", bodyBytes = EXCERPT_BYTES, signal }: PageOptions = {}) {
   const { find, bodyContains, delayed } = create(SearchMessagesRequestSchema, search);
-  const bodyBytes = hasWholeBodies ? undefined : EXCERPT_BYTES;
   return insight.searchMessages(
     {
       bodyContains,
@@ -69,7 +68,7 @@ export function searchPage(search: Search, { page = "", hasWholeBodies, signal }
 
 /** The first page that has messages, lacks a shard or is the last. */
 export async function firstMatching(search: Search, signal: AbortSignal) {
-  for (let page = ""; ; ) {
+  for (let page = ""; ;) {
     const answer = await searchPage(search, { page, signal });
     if (!answer.found?.nextPage || answer.found.messages.length > 0 || answer.missing.length > 0) return answer;
     page = answer.found.nextPage;

@@ -115,8 +115,11 @@ function FilterInputs() {
   );
 }
 
+/** An export loads longer bodies one at a time, so that they are not all in memory. */
+const EXPORT_BODY_BYTES = 4096;
+
 /** Fails rather than pass off a part of them as all. */
-async function allLetters(search: Search, options?: { hasWholeBodies: boolean }) {
+async function allLetters(search: Search, options?: { bodyBytes: number }) {
   const { messages, isCut } = await allMatching(search, MAX_AT_ONCE, options);
   if (isCut) throw new Error(t.tooManyLetters(MAX_AT_ONCE));
   return messages;
@@ -193,7 +196,7 @@ export function DeadLettersOfGroup({ name }: { name: string }) {
       ) : (
         <Export
           messages={list.messages}
-          loadAll={list.query.hasNextPage ? () => allLetters(search, { hasWholeBodies: true }) : undefined}
+          loadAll={list.query.hasNextPage ? () => allLetters(search, { bodyBytes: EXPORT_BODY_BYTES }) : undefined}
         />
       )}
     </Group>
