@@ -24,7 +24,7 @@ constexpr size_t kDueBytes = 8 + 8;
 constexpr HeldDue kEndOfLine{INT64_MAX, INT64_MAX};
 constexpr size_t kPositionKeyBytes = 2 + 8;
 constexpr size_t kLongestStateBytes = 51;
-constexpr uint8_t kParkedState = 1, kByTopicState = 2;
+constexpr uint8_t kParkedState = 1, kByTopicState = 2, kLacksChoiceState = 4;
 // So many ends share a row at most, because retention forgets them in one slice.
 constexpr size_t kMostEndsOfRow = kLookUpsPerSlice;
 
@@ -90,10 +90,12 @@ int64_t DecodeId(std::string_view bytes) {
   return reader.I64();
 }
 
+bool HasChoice(const MessageView& message) { return message.queue != 0 || message.offset != 0; }
+
 // The choice stands here because older versions read only the id of this row, and would refuse a longer state.
 std::string EncodeBodyRow(int64_t id, const MessageView& message) {
   std::string bytes = EncodeId(id);
-  if (message.queue == 0 && message.offset == 0) return bytes;
+  if (!HasChoice(message)) return bytes;
   ByteWriter writer(bytes);
   writer.U32(static_cast<uint32_t>(message.queue));
   writer.I64(message.offset);
@@ -113,8 +115,8 @@ std::string EncodeState(const HeldState& state) {
   ByteWriter writer(bytes);
   writer.U8(static_cast<uint8_t>(state.stage));
   writer.U8(static_cast<uint8_t>(state.kind));
-  writer.U8(state.stage == HeldStage::kDropped ? static_cast<uint8_t>(state.reason)
-                                               : (state.parked ? kParkedState : 0) | (state.by_topic ? kByTopicState : 0));
+  const int flags = (state.parked ? kParkedState : 0) | (state.by_topic ? kByTopicState : 0) | (state.lacks_choice ? kLacksChoiceState : 0);
+  writer.U8(state.stage == HeldStage::kDropped ? static_cast<uint8_t>(state.reason) : static_cast<uint8_t>(flags));
   writer.U32(state.topic_id);
   switch (state.stage) {
     case HeldStage::kWaiting:
@@ -147,6 +149,7 @@ absl::StatusOr<HeldState> DecodeState(std::string_view bytes) {
     case HeldStage::kWaiting:
       state.parked = (detail & kParkedState) != 0;
       state.by_topic = (detail & kByTopicState) != 0;
+      state.lacks_choice = (detail & kLacksChoiceState) != 0;
       state.checks = reader.U32();
       state.due_ms = reader.I64();
       state.body.value = reader.I64();
@@ -267,13 +270,15 @@ void HeldMessages::PrefetchWithChoices(std::span<const int64_t> ids) const {
   std::vector<WantedRow> wanted;
   for (const int64_t id : ids) {
     const Recent* const recent = recent_.Find(id);
-    if (recent != nullptr && !recent->choice && recent->state.stage == HeldStage::kWaiting) wanted.push_back({recent->state.body.value, id});
+    if (recent == nullptr || recent->choice || recent->state.lacks_choice) continue;
+    if (recent->state.stage == HeldStage::kWaiting) wanted.push_back({recent->state.body.value, id});
   }
   damage_.Update(VisitNeighbouringRows(kv_, 'b', std::move(wanted), kLogBytesPerSlice,
                                        [this](int64_t id, std::string_view row) { recent_.Find(id)->choice = ChoiceInBodyRow(row); }));
 }
 
 HeldChoice HeldMessages::ChoiceOf(int64_t id, const HeldState& waiting) const {
+  if (waiting.lacks_choice) return {};
   const Recent* const recent = recent_.Find(id);
   if (recent != nullptr && recent->choice.has_value()) return *recent->choice;
   return ChoiceInBodyRow(kv_.Get(BodyKey(waiting.body)).value_or(""));
@@ -347,6 +352,7 @@ void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const
   state.kind = record.kind;
   state.parked = record.parked;
   state.by_topic = record.by_topic;
+  state.lacks_choice = record.by_topic && !HasChoice(message);
   state.checks = record.checks;
   state.due_ms = record.due_ms;
   state.body = position;

@@ -39,6 +39,7 @@ struct HeldState {
   HeldKind kind = HeldKind::kTimed;
   bool parked = false;
   bool by_topic = false;    // while it waits: HeldMessageRecord::by_topic
+  bool lacks_choice = false;  // with `by_topic`: its HeldChoice is empty, which saves reading the row of its body
   uint32_t checks = 0;
   int64_t due_ms = 0;
   LogPosition body;         // of the newest copy; 0: gone

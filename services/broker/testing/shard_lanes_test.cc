@@ -41,11 +41,12 @@ class ShardLanesTest : public ShardHeldTest {
   };
   int64_t InMs(absl::Duration delay) const { return absl::ToUnixMillis(world.clock.Now() + delay); }
   // Sends one batch, with a message for each time.
-  void Send(const std::string& topic, const std::vector<int64_t>& times) {
+  void Send(const std::string& topic, const std::vector<int64_t>& times, int32_t queue = -1) {
     std::vector<std::string> bodies;
     while (bodies.size() < times.size()) bodies.push_back(absl::StrCat(++number_));
     SendCommand command = ShardWorld::MakeSend(topic, bodies, "");
     command.type = 3;
+    command.queue = queue;
     for (size_t i = 0; i < times.size(); ++i) command.messages[i].delivery_ms = times[i];
     const auto outcomes =
         world.Ask<std::vector<SendOutcome>>([&](auto done) { world.shard->Send(std::move(command), std::move(done)); });
@@ -56,8 +57,8 @@ class ShardLanesTest : public ShardHeldTest {
   void Flood(const std::string& topic, int messages, int64_t due_ms) {
     for (int i = 0; i < messages; i += 500) Send(topic, std::vector<int64_t>(500, due_ms));
   }
-  int64_t Released(const std::string& topic) const {
-    const index::QueueId queue{world.definitions.topics.at(topic).topic_id, 0};
+  int64_t Released(const std::string& topic, int32_t number = 0) const {
+    const index::QueueId queue{world.definitions.topics.at(topic).topic_id, number};
     const auto stored = index::QueueIndex(*world.kv).ReadCounters(queue).value();
     return stored ? stored->counters.next : 0;
   }
@@ -121,7 +122,7 @@ TEST_F(ShardLanesTest, ANewLeaderServesOverdueFloodsAndAnotherTopicInTurns) {
   EXPECT_GE(std::min(Released("b"), Released("c")), kFlood / 2 - kMostAhead);
 }
 
-// A release reads three neighbouring rows and changes two. Everything else is shared.
+// A release reads two rows in scans, and changes two. Everything else is shared.
 TEST_F(ShardLanesTest, AReleaseTouchesFewRowsAndSharesItsEntryOfTheLog) {
   world.Start();
   Flood("a", kFlood, InMs(absl::Minutes(1)));
@@ -132,9 +133,23 @@ TEST_F(ShardLanesTest, AReleaseTouchesFewRowsAndSharesItsEntryOfTheLog) {
 
   world.scheduler.RunFor(absl::Minutes(2));
 
-  EXPECT_LE(counted_->EndStep().rows, kFlood * 52 / 10);
+  EXPECT_LE(counted_->EndStep().rows, kFlood * 42 / 10);
   EXPECT_LE(world.Status().log.committed.value - before.value, kFlood / 200);
   EXPECT_EQ(Released("a"), kFlood);
+}
+
+TEST_F(ShardLanesTest, ANewLeaderReleasesMessagesIntoTheQueuesThatWereChosen) {
+  world.definitions.topics.at("a").queues = 2;
+  world.Start();
+  const std::vector<int64_t> times(100, InMs(absl::Minutes(1)));
+  for (const int32_t queue : {1, -1, 1, 0, 1}) Send("a", times, queue);
+  world.Stop();
+  world.Start();
+
+  world.scheduler.RunFor(absl::Minutes(2));
+
+  EXPECT_EQ(Released("a", 0), 150);
+  EXPECT_EQ(Released("a", 1), 350);
 }
 
 TEST_F(ShardLanesTest, TheFloodOfADeletedTopicIsDropped) {
