@@ -85,6 +85,22 @@ absl::StatusOr<std::set<std::string>> AskEachGroupWhetherItReads(Session& sessio
   return names;
 }
 
+// Leaves out the broadcast groups whose clients are all away. It takes one call, however many other groups there are.
+absl::StatusOr<std::set<std::string>> PresentReadersOf(Session& session, const std::string& topic) {
+  admin::v1::ExplainRequest request;
+  request.set_name(topic);
+  const auto explained = AskAllShards(session, &InsightStub::ExplainTopic, request);
+  if (absl::IsNotFound(explained.status())) return std::set<std::string>();
+  // The shards do not list the readers of Fulmar's own topics in full, and name at most so many of another one.
+  constexpr int kMostNamed = 1000;
+  if (!explained.ok() || topic.starts_with('%') ||
+      explained->readings_size() + explained->untracked_groups_size() >= kMostNamed)
+    return AskEachGroupWhetherItReads(session, topic);
+  std::set<std::string> names(explained->untracked_groups().begin(), explained->untracked_groups().end());
+  for (const admin::v1::Reading& reading : explained->readings()) names.insert(reading.group());
+  return names;
+}
+
 // Without stored subscriptions, as before a cluster is finalised, the list is empty.
 absl::StatusOr<admin::v1::ListSubscriptionsResponse> SubscriptionsIfStored(Session& session, const std::string& topic) {
   auto all = SubscriptionsOf(session, /*group=*/"", topic);
@@ -126,18 +142,7 @@ absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group) {
 }
 
 absl::StatusOr<std::set<std::string>> GroupsThatRead(Session& session, const std::string& topic) {
-  admin::v1::ExplainRequest request;
-  request.set_name(topic);
-  const auto explained = AskAllShards(session, &InsightStub::ExplainTopic, request);
-  if (absl::IsNotFound(explained.status())) return std::set<std::string>();
-  // The shards do not list the readers of Fulmar's own topics in full, and name at most so many of another one.
-  constexpr int kMostNamed = 1000;
-  if (!explained.ok() || topic.starts_with('%') ||
-      explained->readings_size() + explained->untracked_groups_size() >= kMostNamed)
-    return AskEachGroupWhetherItReads(session, topic);
-  std::set<std::string> names(explained->untracked_groups().begin(), explained->untracked_groups().end());
-  for (const admin::v1::Reading& reading : explained->readings()) names.insert(reading.group());
-  // A broadcast group has no reading while its clients are away.
+  FULMAR_ASSIGN_OR_RETURN(std::set<std::string> names, PresentReadersOf(session, topic));
   FULMAR_ASSIGN_OR_RETURN(const auto stored, SubscriptionsIfStored(session, topic));
   for (const admin::v1::Subscription& subscription : stored.subscriptions()) names.insert(subscription.group());
   return names;
@@ -218,7 +223,7 @@ absl::Status CheckSubscriptionUnused(Session& session, const std::string& group,
 }
 
 absl::Status CheckTopicUnused(Session& session, const std::string& topic) {
-  const absl::StatusOr<std::set<std::string>> groups = GroupsThatRead(session, topic);
+  const absl::StatusOr<std::set<std::string>> groups = PresentReadersOf(session, topic);
   if (!groups.ok()) return Unseen(groups.status());
   for (const std::string& group : *groups) {
     const absl::StatusOr<Reader> each = ReaderOf(session, group);

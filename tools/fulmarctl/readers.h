@@ -23,8 +23,7 @@ struct Reader {
 
 // Errors: NotFound, Unavailable (a shard does not answer).
 absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group);
-// The groups that subscribe to the topic or read it, sorted. Its calls do not grow with the other groups of the
-// cluster.
+// The groups that subscribe to the topic or read it.
 absl::StatusOr<std::set<std::string>> GroupsThatRead(Session& session, const std::string& topic);
 // The topics that no group of any team reads, without those of retries and dead letters.
 absl::StatusOr<std::set<std::string>> UnreadTopics(Session& session);

@@ -241,6 +241,12 @@ absl::StatusOr<std::vector<std::string>> GroupMembers::List(const std::string& g
   return ids;
 }
 
+std::vector<std::string> GroupMembers::SomeGroups(size_t max) const {
+  std::vector<std::string> names;
+  for (auto it = groups_.begin(); it != groups_.end() && names.size() < max; ++it) names.push_back(it->first);
+  return names;
+}
+
 std::vector<std::string> GroupMembers::ClientsOf(std::string_view group) const {
   std::vector<std::string> ids = clients_.MembersOf(group);
   const auto found = groups_.find(group);

@@ -76,6 +76,8 @@ class GroupMembers {
   std::optional<int64_t> PulledFrom(const GroupMember& member, index::QueueId queue) const;
   // Visits those that read the topic.
   void ForEachBroadcaster(const Topic& topic, absl::FunctionRef<void(const GroupMember&)> visit) const;
+  // The groups that have members here, sorted; at most `max` of them.
+  std::vector<std::string> SomeGroups(size_t max) const;
   // The clients of both kinds, for people. A second process with one id has kDuplicateIdMark.
   std::vector<std::string> ClientsOf(std::string_view group) const;
 

@@ -75,23 +75,20 @@ class ShardInspector final : public Inspector {
   }
 
   std::vector<GroupRow> ReadersOf(const std::string& name, std::string& from) override {
-    const auto& groups = context_.state.groups();
-    auto it = groups.lower_bound(std::exchange(from, ""));
+    const std::string first = std::exchange(from, "");
     const Topic* topic = context_.state.FindTopic(name);
     if (topic == nullptr) return {};
     std::vector<GroupRow> rows;
-    for (const common::SliceBudget budget; it != groups.end() && !budget.spent(); ++it) {
-      common::CountVisits(1);
-      Readings readings;
-      consumers_.ForEachOfGroup(it->first, [&](Subscription& subscription) {
-        if (subscription.topic == topic) KeepFurthestBehind(subscription, Detail::kAll, name, readings);
-      });
-      if (!readings.empty()) {
-        rows.push_back({.name = it->first, .readings = {std::move(readings[name])}});
-      } else if (std::ranges::binary_search(UntrackedTopicsOf(it->first), name)) {
-        rows.push_back({.name = it->first, .untracked_topics = {name}});
-      }
+    const common::SliceBudget budget;
+    if (const auto few = FewPossibleReadersOf(*topic)) {
+      auto group = few->lower_bound(first);
+      for (; group != few->end() && (rows.empty() || !budget.spent()); ++group) AddIfReader(*group, *topic, rows);
+      if (group != few->end()) from = *group;
+      return rows;
     }
+    const auto& groups = context_.state.groups();
+    auto it = groups.lower_bound(first);
+    for (; it != groups.end() && !budget.spent(); ++it) AddIfReader(it->first, *topic, rows);
     if (it != groups.end()) from = it->first;
     return rows;
   }
@@ -128,6 +125,33 @@ class ShardInspector final : public Inspector {
  private:
   using Readings = absl::btree_map<std::string, Reading>;
   using Targets = absl::btree_map<index::QueueId, int64_t>;  // of a reset: the same for all broadcast clients
+
+  // The groups with a place in the topic, and those with classic members, who may read it without one. Nothing: there
+  // are too many to list them in each slice.
+  std::optional<std::set<std::string>> FewPossibleReadersOf(const Topic& topic) {
+    constexpr size_t kFew = 128;
+    const uint32_t topic_id = topic.definition.topic_id;
+    const std::vector<std::string> classic = members_.SomeGroups(kFew);
+    if (classic.size() == kFew || consumers_.CountOfTopic(topic_id) >= kFew) return std::nullopt;
+    std::set<std::string> names(classic.begin(), classic.end());
+    consumers_.ForEachOfTopic(topic_id, [&names](const Subscription& place) { names.insert(place.group_name()); });
+    std::erase_if(names, [this](const std::string& name) { return context_.state.FindGroup(name) == nullptr; });
+    return names;
+  }
+
+  void AddIfReader(const std::string& group, const Topic& topic, std::vector<GroupRow>& rows) {
+    common::CountVisits(1);
+    const std::string& name = topic.definition.name;
+    Readings readings;
+    consumers_.ForEachOfGroup(group, [&](Subscription& subscription) {
+      if (subscription.topic == &topic) KeepFurthestBehind(subscription, Detail::kAll, name, readings);
+    });
+    if (!readings.empty()) {
+      rows.push_back({.name = group, .readings = {std::move(readings[name])}});
+    } else if (std::ranges::binary_search(UntrackedTopicsOf(group), name)) {
+      rows.push_back({.name = group, .untracked_topics = {name}});
+    }
+  }
 
   TopicRow RowOf(const Topic& topic) {
     TopicRow row{.name = topic.definition.name,

@@ -136,7 +136,9 @@ SendCommand RedriveOf(MessageView letter, const index::TopicDefinition& target, 
 
   const std::string system = SystemAsSent(letter, sent);
   std::string user = WithOneMoreRedrive(letter);
-  for (const std::string_view added : kAddedToLetters) user = WithUserProperty(user, added, "");
+  for (const std::string_view added : kAddedToLetters) {
+    if (user.contains(added)) user = WithUserProperty(user, added, "");
+  }
   letter.system = system;
   letter.user = user;
   letter.type = sent.type;
