@@ -21,7 +21,7 @@ namespace {
 
 // A consumer without messages looks so often whether the others have finished.
 constexpr absl::Duration kConsumeWait = absl::Milliseconds(50);
-// Messages stay invisible for so long, and so do those that fail over the official protocol.
+// Over the official protocol, messages stay invisible for so long, also after a failure. Streams hold their messages.
 constexpr absl::Duration kConsumeInvisible = absl::Minutes(30);
 
 struct ConsumeOptions {
@@ -143,7 +143,6 @@ absl::Status ConsumeByStream(const ConsumeOptions& options, Caller caller, Consu
   subscribe.set_topic(options.topic);
   subscribe.set_group(options.group);
   subscribe.set_max_messages(options.batch);
-  subscribe.mutable_invisible_duration()->set_seconds(absl::ToInt64Seconds(kConsumeInvisible));
   PutFilter(options, *subscribe.mutable_filter());
   BlockingCall call(caller, "/fulmar.stream.v1.StreamService/Consume");
   call.Write(request.SerializeAsString());

@@ -169,7 +169,7 @@ def failures() -> Iterator[Scene]:
         [
             *dying,
             named("dlq list", replace(command("dlq list t"), work=[listing("dlq list t --max={size}", "messageId")])),
-            replace(command("dlq export t"), work=[listing("dlq export t", "messageId")]),
+            replace(command("dlq export t"), work=[listing("dlq export t", "bodyBase64")]),
             command("dlq dismiss t", "retries#giving-dead-letters-up"),
         ],
     )
@@ -190,8 +190,8 @@ def failures() -> Iterator[Scene]:
 
 def floods() -> Iterator[Scene]:
     """Many messages come, fall due or go at once."""
-    timers, send = "topics#delayed-messages", Send(callers=32)
-    plain = Row("sends in batches", "", [replace(send, topic="p")], [stored(topic="p")], bad=False, builds=True)
+    timers = "topics#delayed-messages"
+    plain = Row("sends in batches", "", [replace(BULK, topic="p")], [stored(topic="p")], bad=False, builds=True)
     due = Row("delayed: all fall due", timers, [steps.await_release], [stored()], neighbour="delay")
     yield Scene(100_000, "official", [create(name="p"), create("--type=delay"), plain, steps.send_due_together, due])
 
@@ -202,7 +202,7 @@ def floods() -> Iterator[Scene]:
         "official",
         [
             *(create("--type=delay"), create("--type=delay", name="z"), other),
-            Row("delayed: a flood", timers, [replace(send, type="delay", delay_ms=HOUR_MS)], builds=True),
+            Row("delayed: a flood", timers, [replace(BULK, type="delay", delay_ms=HOUR_MS)], builds=True),
             Row("delayed: message find --delayed", "fulmarctl message find", found, via="fulmarctl"),
             named("delayed: topic describe", command("topic describe t")),
             Row("delayed: a restart", timers, [restart()], neighbour=""),
@@ -213,7 +213,7 @@ def floods() -> Iterator[Scene]:
     window, dedup = create("--dedup-window=1h"), "topics#dedup-window, shell#repeating-a-send"
     without = replace(plain, name="dedup window: sends without one", builds=False)
     yield Scene(
-        100_000, "official", [create(name="p"), window, without, Row("dedup window: sends", dedup, [send], [stored()])]
+        100_000, "official", [create(name="p"), window, without, Row("dedup window: sends", dedup, [BULK], [stored()])]
     )
     repeat, crowd = replace(TINY, callers=1), replace(TINY, batch=1000, callers=200, first=whole, exact=False)
     repeated = Row("dedup window: all are repeats", dedup, [repeat], [metric("deduplicated_total")])
@@ -318,9 +318,10 @@ def searches() -> Iterator[Scene]:
             *(
                 create(),
                 Send(batch=300, body_bytes=1024, keys=whole, properties=True),
-                restart("--broker.log.cache_bytes=8MiB"),
+                restart(),
             ),
             *filtered("SQL filter: a cold backlog", "official", 32),
+            restart(),  # The search and the consumer both begin with empty caches.
             find(f"--sql='{sql}'", LOT),
             *filtered("SQL filter: a cold backlog, one at a time", "http", 1),
             find("--tag=tag-0", LOT),

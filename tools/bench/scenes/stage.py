@@ -5,6 +5,7 @@ import contextlib
 import json
 import pathlib
 import signal
+import statistics
 import subprocess
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -22,6 +23,7 @@ from turns.processes import Failure, cpu_seconds_of, memory_mib_of, say
 FLAGS = (HTTP, LISTEN, "--logging.level=debug", "--broker.log.segment_bytes=32MiB")
 NEIGHBOUR = ("--rate=25", "--queues=1", "--connections=1", "--receives=1", "--body-bytes=200", "--warm-up=0s")
 SHORTEST_STEP_MS = 2.0
+SOMETHING_IS_WRONG = 7  # With this exit code, fulmarctl has done its work and reports a bad day.
 
 # Does some work and checks it. It may return the number of messages or other things on which it has worked.
 type Step = Callable[[Stage], object]
@@ -157,7 +159,7 @@ class Stage:
 
             def finish() -> str:
                 printed, said = child.communicate()
-                if child.returncode != 0:
+                if child.returncode not in (0, SOMETHING_IS_WRONG):
                     raise Failure(f"{pathlib.Path(words[0]).name} failed: {said[-300:] or printed[-300:]}")
                 return printed
 
@@ -203,9 +205,15 @@ class Stage:
         time.sleep(seconds)
         return (self.cpu_seconds() - before) / seconds
 
-    def come_to_rest(self) -> None:
-        """Waits for work that follows an answer, such as the saving of progress, but at most for 10 s."""
-        any(self.cpu_share(0.125) < 0.2 for _ in range(80))
+    def come_to_rest(self, seconds: int, usual_share: float = 0) -> float:
+        """Waits for work that follows an answer, such as the saving of progress. Very large servers never rest:
+        then it returns the share of a core that they go on using, and otherwise 0."""
+        shares = []
+        for _ in range(8 * seconds):
+            shares.append(self.cpu_share(1 / 8))
+            if shares[-1] < usual_share + 0.2:
+                return 0
+        return statistics.median(shares)
 
     @contextlib.contextmanager
     def neighbour(self, kind: str) -> Iterator[None]:
@@ -222,15 +230,17 @@ class Stage:
         self.figures["neighbour_refused"] = sum(report.get("refused", {}).values())
 
     @contextlib.contextmanager
-    def meter(self, rest_share: float) -> Iterator[None]:
+    def meter(self, row: Row) -> Iterator[None]:
         """Notes CPU time, memory and the longest step. The memory is that of the largest server."""
+        usual_share = self.come_to_rest(3)
+        rest_share = self.cpu_share(min(2, self.size / 500)) if row.net else 0
         logs = {server.log: server.log.stat().st_size for server in self.running}
         for server in self.running:
             pathlib.Path(f"/proc/{server.pid}/clear_refs").write_text("5")  # The peak begins anew.
         begin, before = time.monotonic(), self.cpu_seconds()
         yield
         self.last_seconds = time.monotonic() - begin
-        self.come_to_rest()
+        self.come_to_rest(30, usual_share)
         spent = self.cpu_seconds() - before
         spent = max(spent - rest_share * (time.monotonic() - begin), spent / 10)
         lines = [line for log, start in logs.items() for line in log.read_bytes()[start:].split(b"\n")[:-1]]
@@ -245,11 +255,9 @@ class Stage:
         }
 
     def measure(self, row: Row) -> None:
-        with self.neighbour(row.neighbour) if row.neighbour else contextlib.nullcontext():
-            self.come_to_rest()
-            with self.meter(self.cpu_share(min(2, 2 * self.size / 1000)) if row.net else 0):
-                last = [step(self) for step in row.work][-1]
-                self.figures["items"] = last if type(last) is int else self.size
+        with self.neighbour(row.neighbour) if row.neighbour else contextlib.nullcontext(), self.meter(row):
+            last = [step(self) for step in row.work][-1]
+            self.figures["items"] = last if type(last) is int else self.size
         for step in row.then:
             step(self)
 

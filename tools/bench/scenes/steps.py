@@ -110,8 +110,8 @@ def trickle(kind: str) -> Callable[[Stage], int]:
 
 def send_due_together(stage: Stage) -> None:
     """Returns shortly before the messages are due. The row before it must have sent as many plain ones."""
-    due = time.time() + 2 + 4 * stage.last_seconds
-    Send("delay", callers=32, due_at_ms=round(due * 1000))(stage)
+    due = time.time() + 2 + 6 * stage.last_seconds
+    Send("delay", batch=500, due_at_ms=round(due * 1000))(stage)
     if (left := due - 1 - time.time()) < 0:
         raise Failure("the machine was too slow to store all delayed messages before their time")
     time.sleep(left)

@@ -192,6 +192,8 @@ def http_calls(stage: Stage, client: str = "") -> Iterator[Callable[..., Any]]:
 
 def send_http(stage: Stage, load: Send, drafts: Drafts) -> int:
     stored = 0
+    for draft in drafts if load.type == "delay" else []:
+        del draft["messageId"]  # The port refuses a chosen id together with a delay.
     with http_calls(stage) as call:
         for batch in itertools.batched(drafts, load.batch):
             results = call("send", topic=load.topic, messages=batch, transactional=load.then == "commit")["results"]
