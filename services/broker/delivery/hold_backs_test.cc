@@ -165,7 +165,8 @@ class WaitingWorkTest : public HoldBacksTest {
   // Returns how many messages the group has got.
   int FailAll(const std::string& group) {
     int failed = 0;
-    for (auto got = Receive("t", group); got.ok() && !got->empty(); got = Receive("t", group)) {
+    const ReceiveCommand member = By("one", "*");
+    for (auto got = Receive("t", group, member); got.ok() && !got->empty(); got = Receive("t", group, member)) {
       for (const Delivered& message : *got) failed += Change("t", group, message.receipt_handle, absl::Hours(1)).ok();
     }
     return failed;
