@@ -108,3 +108,10 @@ esac
     report = context.dir / "report.json"
     beside = subprocess.check_output([ROOT / "tools/bench/features", "--compare", report, report], text=True)
     check("| `plain / stream` | after |" in beside, beside)
+
+
+@case("bench: deliver-now takes ten thousand ordered retries in one run", sanitized=False)
+def _(context):
+    rows, _ = features(context, "--rows=^ordered: group deliver-now", "--scale=0.1")
+
+    same(rows["ordered: group deliver-now / fulmarctl"]["size"], 10_000)

@@ -123,11 +123,7 @@ def failing_backlog(what: str, covers: str, kind: str, group: str, size: int) ->
         named(f"{what}: group describe", command("group describe t", "subscriptions#the-balance")),
         named(f"{what}: group deliveries", command("group deliveries t", "on-call#messages-that-a-group-has-begun")),
         Row(f"{what}: a restart with waiting retries", covers, [restart()], waits, neighbour=""),
-        Row(
-            f"{what}: all retries fall due",
-            f"{covers}, fulmarctl group deliver-now",
-            [ctl("group deliver-now t --waiting"), TAKE_BULK],
-        ),
+        Row(f"{what}: group deliver-now", "fulmarctl group deliver-now", [steps.deliver_now], via="fulmarctl"),
     ]
     return Scene(size, "stream", parts, [ROOM])
 
@@ -149,9 +145,13 @@ def failures() -> Iterator[Scene]:
         ],
     )
 
-    leader = Row("ordered: three peers lose their leader", "", [steps.kill_the_leader])
-    still_there: list[Step] = [ctl("group deliver-now t --waiting"), TAKE_BULK]
-    parts: list[Row | Step] = [ordered, own_groups, FAIL_BULK, steps.call_a_follower, replace(leader, then=still_there)]
+    due = Row("ordered: all retries fall due", "retries#who-gets-a-retry", [TAKE_BULK], [metric("redelivered_total")])
+    yield Scene(50_000, "stream", [ordered, own_groups, steps.fail_until_soon, due])
+
+    leader = Row(
+        "ordered: three peers lose their leader", "", [steps.kill_the_leader], [metric("group_retry_messages")]
+    )
+    parts: list[Row | Step] = [ordered, own_groups, FAIL_BULK, steps.call_a_follower, leader]
     yield Scene(100_000, "stream", parts, [ROOM], peers=3)
 
     five = ["t", "b", "c", "d", "e"]
@@ -182,10 +182,8 @@ def failures() -> Iterator[Scene]:
     again: list[Step] = [ctl("group reset-offset t --topic=t --to=earliest"), Take(ledger=True)]
     repeats = Row("ledger: all are repeats", "ledger#*", again)
     yield Scene(5000, "official", [create(), BULK, Take(ledger=True), repeats])
-    popped = Row(
-        "POP: all come again", "from-rocketmq#pop", [ctl("group deliver-now t --waiting"), pop_classic], via="classic"
-    )
-    yield Scene(2000, "stream", [create(group=FAILING), BULK, FAIL_BULK, popped])
+    popped = Row("POP: all come again", "from-rocketmq#pop", [pop_classic], via="classic")
+    yield Scene(2000, "stream", [create(), BULK, steps.fail_until_soon, popped])
 
 
 def floods() -> Iterator[Scene]:
@@ -215,7 +213,10 @@ def floods() -> Iterator[Scene]:
     yield Scene(
         100_000, "official", [create(name="p"), window, without, Row("dedup window: sends", dedup, [BULK], [stored()])]
     )
-    repeat, crowd = replace(TINY, callers=1), replace(TINY, batch=1000, callers=200, first=whole, exact=False)
+    repeat, crowd = (
+        replace(TINY, callers=1),
+        replace(TINY, batch=1000, callers=200, first=whole, messages=times(4), exact=False),
+    )
     repeated = Row("dedup window: all are repeats", dedup, [repeat], [metric("deduplicated_total")])
     yield Scene(50_000, "official", [window, repeat, repeated, Row("dedup window: 200 callers flood", dedup, [crowd])])
 
@@ -235,10 +236,10 @@ def floods() -> Iterator[Scene]:
             replace(command("transaction list"), work=[listing("transaction list --max={size}", "messageId")]),
             Row("transactions: a restart", halves, [restart()], [metric("undecided_transactions")], neighbour=""),
             Row(
-                "transactions: all are decided by hand",
+                "transactions: some are decided by hand",
                 "fulmarctl transaction commit, fulmarctl transaction rollback",
-                [steps.decide_all],
-                [stored(part(2))],
+                [steps.decide_some],
+                [stored(5)],
                 via="fulmarctl",
                 base="single",
             ),
@@ -276,21 +277,10 @@ def floods() -> Iterator[Scene]:
     for size, before, row in limited:
         yield Scene(size, "official", [*before, row], [FAST_CHECKS])
 
-    # The last messages seal the segments of the others, which the server then removes, or copies for their group.
-    seal = Send(topic="p", messages=400, body_bytes=100_000, batch=10)
-    short = restart("--broker.retention.time=1s")
-    carried = Row(
-        "retention: a stopped group keeps its backlog", "on-call#a-group-keeps-old-messages", [], neighbour=""
-    )
-    yield Scene(
-        100_000,
-        "official",
-        [
-            *(create(), ctl("topic create p"), replace(BULK, topic="p", body_bytes=2000, messages=TENTH), TINY, seal),
-            replace(carried, work=[short, steps.removed(TENTH, "p")], then=[Take()]),
-        ],
-        [FAST_CHECKS],
-    )
+    carry = [restart("--broker.retention.time=1s"), steps.await_removal]
+    covers = "on-call#a-group-keeps-old-messages"
+    carried = Row("retention: a stopped group keeps its backlog", covers, carry, [Take()], neighbour="")
+    yield Scene(20_000, "official", [create(), ctl("topic create p"), steps.send_among_others, carried], [FAST_CHECKS])
     waiting = Row("many receives wait", "http-messages#send-receive-and-acknowledge", [steps.wait_over_http])
     yield Scene(1000, "http", [create(), replace(waiting, base="single")])
 

@@ -17,6 +17,7 @@ from scenes.stage import Stage, Step, expect, wait_for
 from scenes.ways import NAME, Amount, Send, Take, amount, whole
 
 MIN_OFFSET = 31  # a request of the classic protocol
+FILLERS = 250  # So many large messages fill three quarters of a segment.
 FRESH = 10**8  # Messages from this number on have ids and message groups that no backlog has.
 
 
@@ -65,7 +66,7 @@ def metric(name: str, count: Amount = whole, exact: bool = True) -> Step:
 
     def step(stage: Stage) -> None:
         def value() -> float:
-            lines = stage.server.http("/metrics")[1].splitlines()
+            lines = [line for server in stage.running for line in server.http("/metrics")[1].splitlines()]
             ours = [line for line in lines if line.startswith(f"fulmar_broker_{name}") and "neighbour" not in line]
             return sum(float(line.split()[-1]) for line in ours)
 
@@ -121,6 +122,20 @@ def await_release(stage: Stage) -> None:
     wait_for(lambda: stage.offsets(NAME) >= stage.size)
 
 
+def fail_until_soon(stage: Stage) -> None:
+    """Fails all messages, and returns when their retries are due."""
+    seconds = 2 + stage.size // 25_000
+    stage.ctl("group", "update", NAME, f"--retry-delays={seconds}s")
+    Take("retry", batch=1000)(stage)
+    time.sleep(seconds)
+
+
+def deliver_now(stage: Stage) -> None:
+    """One run of the command takes at most 10,000 messages."""
+    report = json.loads(stage.ctl("group", "deliver-now", NAME, "--waiting"))
+    expect("retries that are due now", report["messages"], min(stage.size, 10_000))
+
+
 def delete_some(command: Callable[[int], str], most: Amount) -> Step:
     """Deletes for two seconds, because a single deletion can cost less than the server's own noise."""
 
@@ -158,13 +173,26 @@ def look_up_last(command: str) -> Step:
     return step
 
 
-def decide_all(stage: Stage) -> None:
-    """Rolls half of the open transactions back, and commits the others."""
-    lines = stage.run(stage.options.load, *Send(body_bytes=1).command(stage), "--via=print").splitlines()
+def decide_some(stage: Stage) -> int:
+    """Commits five of the open transactions, and rolls five back."""
+    last = Send(messages=10, first=stage.size - 10)
+    lines = stage.run(stage.options.load, *last.command(stage), "--via=print").splitlines()
     ids = [json.loads(line)["messageId"] for line in lines]
-    for how, half in (("commit", ids[::2]), ("rollback", ids[1::2])):
-        for first in range(0, len(half), 1000):
-            stage.ctl("transaction", how, *half[first : first + 1000])
+    stage.ctl("transaction", "commit", *ids[:5])
+    stage.ctl("transaction", "rollback", *ids[5:])
+    return len(ids)
+
+
+def send_among_others(stage: Stage) -> None:
+    """A backlog gets a small part of each segment, and the topic p the rest. Further messages seal the last one."""
+    for first in range(0, stage.size, 10_000):
+        Send(messages=min(10_000, stage.size - first), first=first, batch=500, body_bytes=16)(stage)
+        Send(topic="p", messages=FILLERS, first=first, body_bytes=100_000, batch=10)(stage)
+    Send(topic="p", messages=2 * FILLERS, first=FRESH, body_bytes=100_000, batch=10)(stage)
+
+
+def await_removal(stage: Stage) -> None:
+    removed(stage.offsets("p") - 2 * FILLERS, "p")(stage)
 
 
 def wait_over_http(stage: Stage) -> None:
@@ -183,7 +211,8 @@ def end_to_end(load: Sequence[str], milliseconds: Amount = whole) -> Step:
     """One of the loads by which builds are compared. Sending and receiving go on side by side."""
 
     def step(stage: Stage) -> int:
-        flags = ["--check", "--warm-up=0s", f"--duration={amount(milliseconds, stage)}ms"]
+        # On a busy machine, no message may come through in a shorter time.
+        flags = ["--check", "--warm-up=0s", f"--duration={max(amount(milliseconds, stage), 500)}ms"]
         return int(stage.bench(*load, *flags)["total_sent"])
 
     return step
