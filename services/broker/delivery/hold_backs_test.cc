@@ -159,6 +159,7 @@ class WaitingWorkTest : public HoldBacksTest {
   void StartWithBacklog() {
     options.waiting_work_bytes = kBudgetMessages * waiting_work::kBytesOfMessage;
     for (const char* const name : {"b", "c", "d", "e", "healthy"}) definitions.groups[name] = {.name = name};
+    for (auto& [name, group] : definitions.groups) group.retry.delays = {absl::Hours(1)};
     Start();
     for (int i = 0; i < 30; ++i) ASSERT_TRUE(Send("t", Bodies(100, "a")).ok());
   }
