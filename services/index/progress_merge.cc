@@ -21,6 +21,13 @@ using FlightsByOffset = absl::btree_map<int64_t, const InFlight*>;
 
 auto QueueOfCopy(const QueueProgress& copy) { return std::tie(copy.group, copy.topic_id, copy.queue, copy.instance); }
 
+void SortCopies(std::vector<QueueProgress>& copies) {
+  const auto order = [](const QueueProgress& copy) {
+    return std::tuple_cat(QueueOfCopy(copy), std::tie(copy.sequence, copy.changes_since));
+  };
+  if (!std::ranges::is_sorted(copies, {}, order)) std::ranges::sort(copies, {}, order);
+}
+
 // Returns `whole`, and those of the `changes` that count.
 CopiesInChain ChainFrom(const QueueProgress& whole, std::span<const QueueProgress> changes) {
   CopiesInChain chain{&whole};
@@ -33,6 +40,14 @@ CopiesInChain ChainFrom(const QueueProgress& whole, std::span<const QueueProgres
   }
   chain.resize(complete);
   return chain;
+}
+
+// Returns how many elements it has removed. To free a million at once would be a long step.
+template <class Map>
+size_t FreeSome(Map& map) {
+  const size_t some = std::min<size_t>(map.size(), common::kVisitsPerSlice);
+  map.erase(map.begin(), std::next(map.begin(), static_cast<ptrdiff_t>(some)));
+  return some;
 }
 
 // Ranges of offsets that neither overlap nor touch.
@@ -112,6 +127,7 @@ SlicedWork MergeLines(const CopiesInChain& chain, FlightsByOffset& flights, Queu
     merged.lines.push_back(*line);
     co_yield line->offsets.size();
   }
+  while (!lines.empty()) co_yield FreeSome(lines) / 16;
 }
 
 // `merged` gets everything but the offsets.
@@ -155,16 +171,14 @@ SlicedWork PutInChanges(std::span<QueueProgress> copies) {
     merged.in_flight.push_back(*message);
     co_yield 1;
   }
+  while (!flights.empty()) co_yield FreeSome(flights) / 16;
   copies.front() = std::move(merged);
 }
 
 }  // namespace
 
 SlicedWork MergeChangesInSlices(std::vector<QueueProgress>& copies) {
-  const auto order = [](const QueueProgress& copy) {
-    return std::tuple_cat(QueueOfCopy(copy), std::tie(copy.sequence, copy.changes_since));
-  };
-  if (!std::ranges::is_sorted(copies, {}, order)) std::ranges::sort(copies, {}, order);
+  SortCopies(copies);
   size_t merged = 0;
   for (size_t first = 0, end = 1; first < copies.size(); first = end++) {
     QueueProgress& whole = copies[first];

@@ -15,6 +15,16 @@ namespace {
 
 constexpr size_t kMaxProgressInRecord = 128;  // It is applied in one step.
 
+// Whether one step can encode them.
+bool IsSmall(const StoredProgress::Entries& entries) {
+  int64_t left = common::kVisitsPerSlice;
+  for (const index::QueueProgress& entry : entries) {
+    left -= static_cast<int64_t>(1 + (index::EntriesOf(entry) / 16));
+    if (left <= 0) return false;
+  }
+  return true;
+}
+
 absl::Status CheckEntries(const StoredProgress::Entries& entries) {
   for (const index::QueueProgress& entry : entries) {
     FULMAR_RETURN_IF_ERROR(index::CheckProgress(entry));
@@ -90,7 +100,7 @@ void StoredProgress::ReadClaimed(const index::ShardLog& shard, Term claim, index
       return std::move(done)(absl::UnavailableError("this replica stopped leading while it read the progress"));
     if (const absl::Status fenced = claimants_.CheckNotFenced(shard, claim); !fenced.ok())
       return std::move(done)(fenced);
-    if (!claimed.ok() || std::ssize(*claimed) < common::kVisitsPerSlice) return std::move(done)(std::move(claimed));
+    if (!claimed.ok() || IsSmall(*claimed)) return std::move(done)(std::move(claimed));
     context_.env.reader.Post(
         [claimed = std::move(claimed), done = std::move(done)]() mutable { std::move(done)(std::move(claimed)); });
   };

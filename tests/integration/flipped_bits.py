@@ -171,7 +171,7 @@ def _(context: Context) -> None:
 
     def tables_of_timers() -> list[pathlib.Path]:
         """A table begins with three lengths, and then has its first key."""
-        return [path for path in (server.data / "broker" / "index").glob("*.sst") if path.read_bytes()[3:5] == b"wT"]
+        return [path for path in (server.data / "broker" / "index").glob("*.sst") if path.read_bytes()[3:5] == b"wt"]
 
     while not sent or not tables_of_timers():
         check(sent < 2_000_000, "no table begins with timers")

@@ -12,6 +12,12 @@ from streams import MESSAGE_GROUP, Consumer, store
 
 WAITING = int(os.environ.get("FULMAR_WAITING_RETRIES", "1000000"))
 BATCH, BATCHES_IN_CALL = 1000, 20
+# A group gets no new messages while ten times its limit wait.
+ROOM = (
+    "--broker.receive.max_in_flight_per_group=200000",
+    "--broker.log.segment_bytes=64MiB",
+    "--offset.log.segment_bytes=64MiB",
+)
 RETRY = 1  # of Settle.Action
 WAITING_ID = b"0123456789abcdef0123456789abcdef"
 
@@ -54,7 +60,7 @@ def elections(servers: list[Server]) -> int:
 
 @case("waiting retries: three peers with a million of them lose their leader, and elect exactly one", sanitized=False)
 def _(context: Context) -> None:
-    cluster = Machines(context, "--broker.log.segment_bytes=64MiB", "--offset.log.segment_bytes=64MiB", form=Peer)
+    cluster = Machines(context, *ROOM, form=Peer)
     leader, *others = (peer.server for peer in cluster.all)
     cluster.lead_with(cluster.all[0])
     fail_all(leader, WAITING)

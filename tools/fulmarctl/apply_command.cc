@@ -27,10 +27,12 @@ absl::Status RunWords(Session& session, bool json, std::vector<std::string> word
   CLI::App app;
   Invocation inner;
   inner.json = json;
-  AddTopicCommands(app, inner);
-  AddGroupCommands(app, inner);
-  AddDeleteCommands(app, inner);
-  AddSubscriptionCommands(app, inner);
+  // Making the parser costs more than the command's call, so it gets only what this command needs.
+  const bool is_about_deletion = words[0] != "subscription" && words[1].ends_with("delete");
+  if (words[0] == "topic" || is_about_deletion) AddTopicCommands(app, inner);
+  if (words[0] == "group" || is_about_deletion) AddGroupCommands(app, inner);
+  if (is_about_deletion) AddDeleteCommands(app, inner);
+  if (words[0] == "subscription") AddSubscriptionCommands(app, inner);
   std::reverse(words.begin(), words.end());  // so the parser wants them
   try {
     app.parse(std::move(words));

@@ -92,15 +92,18 @@ absl::Status DeliverNow(Session& session, const DeliveryArguments& arguments, bo
   FULMAR_ASSIGN_OR_RETURN(
       const auto list,
       DeliveriesOf(session, arguments, arguments.waiting ? Delivery::WAITING : Delivery::HELD, kMostDeliveries));
-  int64_t delivered = list.deliveries_size();
-  if (!arguments.dry_run && delivered > 0) {
+  // A server refuses a request with many thousands of them, because it has too many parts.
+  constexpr int kDeliveriesInOneCall = 1000;
+  int64_t delivered = arguments.dry_run ? list.deliveries_size() : 0;
+  for (int first = 0; !arguments.dry_run && first < list.deliveries_size(); first += kDeliveriesInOneCall) {
     SettleRequest request;
     request.set_group(arguments.group);
     request.set_action(SettleRequest::DELIVER_NOW);
-    *request.mutable_deliveries() = list.deliveries();
+    for (int i = first; i < std::min(first + kDeliveriesInOneCall, list.deliveries_size()); ++i)
+      *request.add_deliveries() = list.deliveries(i);
     FULMAR_ASSIGN_OR_RETURN(const auto answer,
                             CallAdmin(session, &admin::v1::AdminService::Stub::SettleDeliveries, request));
-    delivered = answer.settled();
+    delivered += answer.settled();
   }
   const int64_t changed = list.deliveries_size() - delivered, left = list.total() - list.deliveries_size();
   if (json) {

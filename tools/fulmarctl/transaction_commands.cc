@@ -1,7 +1,9 @@
 #include <algorithm>
 #include <iostream>
+#include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -66,30 +68,36 @@ absl::Status List(Session& session, const ListArguments& arguments, bool json) {
   return absl::OkStatus();
 }
 
-// Notices and producers' logs name a transaction by its message. A send that was repeated has made several. Empty: there is none, or no list.
-std::vector<std::string> TransactionsOfMessage(Session& session, const std::string& message_id) {
+// Notices and producers' logs name a transaction by its message. A send that was repeated has made several.
+using TransactionsByMessage = std::map<std::string, std::vector<std::string>>;
+
+// The result is empty if there is no list.
+TransactionsByMessage ListByMessage(Session& session) {
   admin::v1::ListTransactionsRequest request;
   request.set_max(kMaxOfPage);
-  std::vector<std::string> ids;
+  TransactionsByMessage all;
   do {
     const auto page = CallAdmin(session, &AdminService::Stub::ListTransactions, request);
     if (!page.ok()) return {};
     for (const Transaction& one : page->transactions()) {
-      if (!message_id.empty() && one.message_id() == message_id) ids.push_back(one.id());
+      if (!one.message_id().empty()) all[one.message_id()].push_back(one.id());
     }
     request.set_page(page->next_page());
   } while (!request.page().empty());
-  return ids;
+  return all;
 }
 
-absl::Status ResolveOne(Session& session, const std::string& id, admin::v1::Resolution resolution) {
+// The first id that may be a message's fills `by_message`, which then serves all others.
+absl::Status ResolveOne(Session& session, const std::string& id, admin::v1::Resolution resolution, std::optional<TransactionsByMessage>& by_message) {
   admin::v1::ResolveTransactionRequest request;
   request.set_id(id);
   request.set_resolution(resolution);
   absl::Status status = CallAdmin(session, &AdminService::Stub::ResolveTransaction, request).status();
   if (!absl::IsNotFound(status)) return status;
-  const std::vector<std::string> ids = TransactionsOfMessage(session, id);
-  if (ids.empty()) return status;
+  if (!by_message) by_message = ListByMessage(session);
+  const auto found = by_message->find(id);
+  if (found == by_message->end()) return status;
+  const std::vector<std::string>& ids = found->second;
   if (ids.size() > 1) return absl::InvalidArgumentError(absl::StrCat("the message '", id, "' has several open transactions; name one of ", absl::StrJoin(ids, ", ")));
   request.set_id(ids.front());
   return CallAdmin(session, &AdminService::Stub::ResolveTransaction, request).status();
@@ -98,8 +106,9 @@ absl::Status ResolveOne(Session& session, const std::string& id, admin::v1::Reso
 // All are tried; the first error is the result.
 absl::Status Resolve(Session& session, const std::vector<std::string>& ids, admin::v1::Resolution resolution, const char* done, bool json) {
   absl::Status first;
+  std::optional<TransactionsByMessage> by_message;
   for (const std::string& id : ids) {
-    const absl::Status status = ResolveOne(session, id, resolution);
+    const absl::Status status = ResolveOne(session, id, resolution, by_message);
     if (!status.ok()) {
       if (first.ok()) first = status;
       else std::cerr << "fulmarctl: " << status.message() << "\n";

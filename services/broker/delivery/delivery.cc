@@ -582,6 +582,7 @@ void Delivery::Finish(WaitingReceive& receive) {
   if (out.empty() && !denied.ok()) return Refuse(std::move(parked_.Remove(receive.id)->done), std::move(denied));
   if (out.empty()) {
     if (receive.deadline_ms <= now_ms && (receive.command.wait > absl::ZeroDuration() || receive.subscriber != 0)) return OnDeadline(receive);
+    receive.scanning = true;  // It has not seen the whole queue, and its timer may come before the next pass.
     subscription->waiting.AddFirst(receive.id);
     return Wake(*subscription);
   }

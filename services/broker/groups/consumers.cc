@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <tuple>
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/name_changes.h"
@@ -32,6 +33,14 @@ GroupQueue::Gaps GapsIn(const Topic& topic) { return topic.definition.retention.
 std::optional<Basis> BasisOfAdopted(const index::QueueProgress& progress, const std::optional<Basis>& of_new_place) {
   if (!of_new_place || (progress.generation == 0 && !progress.start)) return std::nullopt;
   return Basis{progress.generation, progress.start.value_or(of_new_place->start)};
+}
+
+// Returns whether the queue has all the offsets that the copy names, so that it is still what was stored.
+bool CutAtEndOf(const Queue& queue, index::QueueProgress& copy) {
+  const auto extent = [&copy] { return std::tuple(copy.cursor, index::EntriesOf(copy), copy.acked.empty() ? 0 : copy.acked.back().end); };
+  const auto before = extent();
+  index::CutAt(queue.counters.next, copy);
+  return extent() == before;
 }
 
 bool HasOldOrder(const Subscription& subscription) {
@@ -103,11 +112,12 @@ common::SlicedWork Consumers::RestoreAside(index::QueueProgress& copy, Restored&
   if (GetsInOrder(*group, *topic)) made.groups = MessageGroupsOf(context_.state, *queue);
   if (made.groups != nullptr) made.progress = std::make_unique<OrderedQueue>(0, *made.groups);
   if (made.groups == nullptr) made.progress = std::make_unique<GroupQueue>(0);
-  index::CutAt(queue->counters.next, copy);
+  const bool is_as_stored = CutAtEndOf(*queue, copy);
   for (common::SlicedWork work = made.progress->RestoreInSlices(copy, TimesOfRestore(context_, context_.NowMs())); !work.Resume();) {
     co_yield 0;
     if (context_.state.FindQueue(id) != queue) co_return;  // Its topic was deleted meanwhile.
   }
+  if (!is_as_stored) made.progress->EndChain(Chain::kFlushed);
   for (size_t i = 0; i < copy.in_flight.size(); ++i) {
     if (copy.in_flight[i].batch != 0) made.in_batches.push_back(copy.in_flight[i]);
     co_yield i % 16 == 0 ? 1 : 0;
@@ -452,6 +462,7 @@ int64_t Consumers::BeginOf(const BroadcastInstances::Instance& instance, const Q
 
 void Consumers::Restore(SubscribedQueue& queue, const index::QueueProgress& progress) {
   queue.progress.Restore(progress, TimesOfRestore(context_, context_.NowMs()));
+  queue.progress.EndChain(Chain::kFlushed);  // The caller may have changed the copy.
   RestoreRules(queue, progress);
 }
 

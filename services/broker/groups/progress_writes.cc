@@ -41,7 +41,8 @@ void ProgressWrites::DoubtLastCopy() {
   changes_at_service_ = changes_in_log_ = true;
 }
 
-void ProgressWrites::FindAtService(uint64_t sequence) {
+void ProgressWrites::FindAtService(uint64_t sequence, bool is_followed) {
+  if (!was_copied_) last_sink_ = is_followed && sequence == sequence_ ? Sink::kService : Sink::kNone;
   confirmed_ = sequence;
   if (sequence <= sequence_) return;
   // The service got other data after the group was read by itself. It would take the next copies for late ones.

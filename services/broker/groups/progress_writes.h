@@ -71,7 +71,9 @@ class ProgressWrites {
 
   // The offset service has answered a write, or has said at the claim what it has.
   void Confirm(uint64_t sequence);
-  void FindAtService(uint64_t sequence);
+  // `is_followed`: the queue's chain goes on from the copy with this sequence.
+  void FindAtService(uint64_t sequence, bool is_followed);
+  bool LastCopyIsAtService() const { return last_sink_ == Sink::kService; }
   bool ServiceLacksLastCopy() const { return sequence_ > confirmed_; }
   bool was_copied() const { return was_copied_; }
   bool was_sent_to_service() const { return sent_; }

@@ -66,7 +66,8 @@ void ProgressFlusher::MarkInBackground(SubscribedQueue& queue) {
 }
 
 void ProgressFlusher::MarkClaimed(SubscribedQueue& queue, uint64_t at_service) {
-  queue.writes.FindAtService(at_service);
+  const CopyChain* const chain = queue.progress.FindChain(Chain::kFlushed);
+  queue.writes.FindAtService(at_service, chain != nullptr && chain->last == at_service);
   if (!queue.writes.ServiceLacksLastCopy()) return;
   lacking_.emplace(queue.subscription.id, queue.queue.id.queue);
   Arm();
@@ -506,7 +507,9 @@ void ProgressFlusher::LogAll(const absl::Status& why, DoneStatus done) {
 }
 
 void ProgressFlusher::MarkWhole(SubscribedQueue& queue) {
-  queue.writes.DoubtLastCopy();
+  // The service has nearly always lost nothing. Then changes stay durable, and nobody has to wait for all parts.
+  const bool goes_on = !away_ && queue.writes.LastCopyIsAtService() && queue.progress.NeedsParts(RulesOfSaving());
+  if (!goes_on || !queue.progress.RenewChain(Chain::kFlushed)) queue.writes.DoubtLastCopy();
   MarkInBackground(queue);
 }
 

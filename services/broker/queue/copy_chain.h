@@ -21,7 +21,7 @@
 // So the old chain counts until the new one is complete, wherever a crash comes. An anchor without all its parts
 // still holds: it says that everything from the lowest open message on is open.
 //
-// A sweep that has no chain to continue counts only with its anchor. Changes that fill several parts count only with
+// A new leader continues the chain that it has restored. A sweep that has no chain to continue counts only with its anchor. Changes that fill several parts count only with
 // the last one. index::MergeChanges() reads all this.
 namespace fulmar::broker {
 

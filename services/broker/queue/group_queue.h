@@ -228,6 +228,8 @@ class GroupQueue {
   bool NeedsParts(const SaveRules& rules) const { return rules.may_split && SavedSize() > rules.part_size; }
   // The next copy follows no earlier one.
   void EndChain(Chain which);
+  // The next copies follow the last one, but also sweep over everything. False: there is no complete chain to follow.
+  bool RenewChain(Chain which);
   const CopyChain* FindChain(Chain which) const;
   struct RestoreTimes {
     absl::Duration wall_minus_steady;
@@ -237,6 +239,7 @@ class GroupQueue {
   };
   // No message stays invisible for longer than it was given, wherever the wall clock has gone since.
   // Nothing else may use the queue until the work is over (restoring.cc).
+  // If the queue then says the same as a large `progress`, Chain::kFlushed follows that copy.
   virtual common::SlicedWork RestoreInSlices(const index::QueueProgress& progress, RestoreTimes times);
   void Restore(const index::QueueProgress& progress, const RestoreTimes& times) { RestoreInSlices(progress, times).Finish(); }
 
@@ -318,6 +321,7 @@ class GroupQueue {
   // The flights and ranges, or the lines, of a whole copy.
   virtual int64_t SavedSize() const { return flights() + cursor_.ranges(); }
   CopyChain& BeginChain(Chain which, uint64_t base);
+  void FollowRestored(const index::QueueProgress& progress);
   void BeginSweep(CopyChain& chain, CopyChain::Sweep sweep) const;
   // Adds up to `most` of what a whole copy has in `left`, in ascending order. Returns where to go on.
   virtual int64_t Sweep(index::OffsetRange left, int64_t most, std::vector<int64_t>& offsets, std::vector<index::OffsetRange>& done) const;

@@ -187,6 +187,8 @@ class OrderedQueue : public GroupQueue {
   // `fit` becomes true if the lines have all that is in flight or open. Otherwise the queue must be reset.
   common::SlicedWork RestoreSavedLines(const index::QueueProgress& progress, RestoreTimes times, bool& fit);
   common::SlicedWork RestoreLinesFromIndex(const index::QueueProgress& progress, RestoreTimes times);
+  // False: the index does not say in which line the message stands.
+  bool AddLineOf(int64_t offset, std::vector<uint64_t>& ids) const;
   void AddRestoredToLine(uint64_t id, Line& line, const index::InFlight& saved, const RestoreTimes& times);
   void EndRestoredLine(uint64_t id);
   void BeginAsConcurrent(const index::QueueProgress& progress, absl::FunctionRef<void(const index::InFlight&, Flight&)> add);

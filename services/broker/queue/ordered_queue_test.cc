@@ -251,7 +251,8 @@ TEST(OrderedQueueMemoryTest, AMillionMessagesBehindTenThousandBlockedGroupsCostN
   EXPECT_GT(queue.waiting(), kBehind - 10'000);
   EXPECT_EQ(queue.lines(), kBlocked);
   EXPECT_EQ(when_blocked > 0, mallctl != nullptr) << "the allocator counts";
-  EXPECT_LT(at_the_end, when_blocked + 64 * 1024) << "bytes before: " << when_blocked;
+  // The lines that come and go make some of the 256 tables of a SplitMap grow once.
+  EXPECT_LT(at_the_end, when_blocked + kBehind / 4) << "bytes before: " << when_blocked;
   EXPECT_LT(at_the_end / kBlocked, 400u) << "bytes per blocked group";
   index::QueueProgress saved;
   queue.Save(absl::ZeroDuration(), saved);

@@ -145,10 +145,12 @@ class Pair {
   // ends a save, and otherwise no earlier than the end of the last one.
   void SaveNextCopy() {
     if (Below(40) == 0) queue_->EndChain(Chain::kFlushed);  // as after a write without an answer
+    if (Below(40) == 0) queue_->RenewChain(Chain::kFlushed);
     index::QueueProgress copy, whole;
     const SaveRest rest = queue_->SaveNext(Chain::kFlushed, rules_, sequence_, copy);
     if (copy.changes_since == 0) copy.replaces_changes = true;
     stored_.Write(copy);
+    has_anchor_ |= copy.whole_at != 0;
     queue_->Save(rules_.wall_minus_steady, whole);
     if (copy.whole_at == 0) moments_[copy.sequence] = {model_, whole};
     if (rest != SaveRest::kNow) durable_ = std::max(copy.sequence, copy.whole_at);
@@ -156,6 +158,8 @@ class Pair {
     ASSERT_GE(merged ? merged->sequence : 0, durable_);
     if (!merged) return;
     moments_.erase(moments_.begin(), moments_.lower_bound(merged->sequence));
+    // Until a whole copy or a sweep replaces them, a continued chain has the times of the last leader. Crash() checks what it means.
+    if (stored_.rows.at(0).sequence < exact_from_ || (stored_.rows.at(0).sequence == exact_from_ && !has_anchor_)) return;
     index::QueueProgress& then = moments_.at(merged->sequence).second;
     ASSERT_EQ(merged->cursor, then.cursor);
     ASSERT_EQ(merged->acked, then.acked);
@@ -178,6 +182,9 @@ class Pair {
     lowest_delivered_ = kMessages;
     queue_ = NewQueue();
     queue_->Restore(*saved, {.wall_minus_steady = absl::Seconds(5), .now_ms = now, .renew_until_ms = now});
+    if (saved->sequence != sequence_) queue_->EndChain(Chain::kFlushed);  // Parts that do not count follow it.
+    exact_from_ = saved->sequence;
+    has_anchor_ = false;
     LetTimePass(0);
   }
   // An earlier leader delivered it and had no time to say so: its handle is good, unless an earlier message may have overtaken it.
@@ -215,7 +222,8 @@ class Pair {
   QueueModel model_;
   SaveRules rules_;
   StoredCopies stored_;
-  uint64_t sequence_ = 0, durable_ = 0;
+  uint64_t sequence_ = 0, durable_ = 0, exact_from_ = 0;
+  bool has_anchor_ = false;  // since the last crash
   std::map<uint64_t, std::pair<QueueModel, index::QueueProgress>> moments_;  // at which the copy with each sequence was made
   std::unique_ptr<GroupQueue> queue_;
   int64_t end_ = 0;  // messages that are there

@@ -32,6 +32,7 @@ SlicedWork GroupQueue::RestoreInSlices(const index::QueueProgress& progress, Res
     next_new_ = cursor_.NextOpen(next_new_ + 1);
     co_yield next_new_ % 16 == 0 ? 1 : 0;
   }
+  FollowRestored(progress);
 }
 
 SlicedWork OrderedQueue::RestoreInSlices(const index::QueueProgress& progress, RestoreTimes times) {
@@ -45,7 +46,7 @@ SlicedWork OrderedQueue::RestoreInSlices(const index::QueueProgress& progress, R
   if (!progress.lines.empty() && groups_.GroupOf(index::LowestOpen(progress)).ok()) {
     for (SlicedWork work = RestoreSavedLines(progress, times, fit); !work.Resume();) co_yield 0;
   }
-  if (fit) co_return;
+  if (fit) co_return FollowRestored(progress);
   for (SlicedWork work = RestoreLinesFromIndex(progress, times); !work.Resume();) co_yield 0;
 }
 
@@ -75,33 +76,24 @@ SlicedWork OrderedQueue::RestoreSavedLines(const index::QueueProgress& progress,
 // as done. So the front goes back to it: in order all the same, but from there on once more.
 SlicedWork OrderedQueue::RestoreLinesFromIndex(const index::QueueProgress& progress, RestoreTimes times) {
   int64_t known_to = progress.cursor;
-  const auto look_up = [&](int64_t offset, std::vector<uint64_t>& ids) {
-    if (offset >= known_to) return;
-    const absl::StatusOr<uint64_t> group = groups_.GroupOf(offset);
-    if (group.ok()) ids.push_back(LineOf(*group, offset));
-    if (!group.ok()) known_to = offset;
-  };
   std::vector<uint64_t> of_flights, of_open, ids;
   for (const index::InFlight& saved : progress.in_flight) {
-    look_up(saved.offset, of_flights);
+    if (saved.offset < known_to && !AddLineOf(saved.offset, of_flights)) known_to = saved.offset;
     co_yield 2;
   }
   for (const int64_t open : progress.open) {
-    look_up(open, of_open);
+    if (open < known_to && !AddLineOf(open, of_open)) known_to = open;
     co_yield 2;
   }
   ResetTo(known_to);
-  const auto line_with = [&](uint64_t id) -> Line& {
-    const auto [element, is_new] = lines_.try_emplace(id);
-    if (is_new) ids.push_back(id);
-    return element->second;
-  };
   for (size_t i = 0; i < of_flights.size() && progress.in_flight[i].offset < known_to; ++i) {
-    AddRestoredToLine(of_flights[i], line_with(of_flights[i]), progress.in_flight[i], times);
+    if (!lines_.contains(of_flights[i])) ids.push_back(of_flights[i]);
+    AddRestoredToLine(of_flights[i], lines_[of_flights[i]], progress.in_flight[i], times);
     co_yield 1;
   }
   for (size_t i = 0; i < of_open.size() && progress.open[i] < known_to; ++i) {
-    Line& line = line_with(of_open[i]);
+    if (!lines_.contains(of_open[i])) ids.push_back(of_open[i]);
+    Line& line = lines_[of_open[i]];
     line.waiting = progress.open[i];
     line.behind = 1;
     co_yield 1;
@@ -118,6 +110,12 @@ SlicedWork OrderedQueue::RestoreLinesFromIndex(const index::QueueProgress& progr
     EndRestoredLine(id);
     co_yield 4;
   }
+}
+
+bool OrderedQueue::AddLineOf(int64_t offset, std::vector<uint64_t>& ids) const {
+  const absl::StatusOr<uint64_t> group = groups_.GroupOf(offset);
+  if (group.ok()) ids.push_back(LineOf(*group, offset));
+  return group.ok();
 }
 
 void OrderedQueue::AddRestoredToLine(uint64_t id, Line& line, const index::InFlight& saved, const RestoreTimes& times) {

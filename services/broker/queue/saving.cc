@@ -56,13 +56,27 @@ CopyChain& GroupQueue::BeginChain(Chain which, uint64_t base) {
   return chain;
 }
 
+// Nothing says how long the stored chain is, so the new one counts as long, and begins with a sweep.
+void GroupQueue::FollowRestored(const index::QueueProgress& progress) {
+  constexpr int64_t kFollowedFrom = 4;
+  if (progress.sequence != 0 && SavedSize() >= kFollowedFrom) BeginChain(Chain::kFlushed, progress.sequence);
+}
+
+bool GroupQueue::RenewChain(Chain which) {
+  CopyChain* const chain = chains_ == nullptr ? nullptr : (*chains_)[std::to_underlying(which)].get();
+  if (chain == nullptr || chain->sweep == CopyChain::Sweep::kFirst) return false;
+  chain->sweep = CopyChain::Sweep::kNone;
+  chain->whole_bytes = 0;
+  return true;
+}
+
 void GroupQueue::EndChain(Chain which) {
   if (chains_ == nullptr) return;
   (*chains_)[std::to_underlying(which)] = nullptr;
   if (std::ranges::none_of(*chains_, [](const auto& chain) { return chain != nullptr; })) chains_ = nullptr;
 }
 
-void GroupQueue::NoteInChains(int64_t offset) {
+[[gnu::noinline]] void GroupQueue::NoteInChains(int64_t offset) {
   for (std::unique_ptr<CopyChain>& chain : *chains_) {
     if (chain == nullptr) continue;
     chain->unsaved.Add(offset);

@@ -53,8 +53,12 @@ class SplitMap {
   using Table = absl::flat_hash_map<Key, Value>;
   static constexpr size_t kSplitAt = 7000, kTables = 256;
 
+  // The last table gets twice as many keys as the first, so that they do not all grow in the same step.
   Table& TableOf(Key key) {
-    return large_ == nullptr ? small_ : (*large_)[(static_cast<uint64_t>(key) * 0x9e3779b97f4a7c15) >> 56];
+    if (large_ == nullptr) return small_;
+    constexpr uint64_t kOne = 1 << 16;
+    const uint64_t share = (static_cast<uint64_t>(key) * 0x9e3779b97f4a7c15) >> 48;  // of kOne
+    return (*large_)[kTables * share * (4 * kOne - share) / (3 * kOne * kOne)];
   }
   [[gnu::noinline]] void Split() {
     large_ = std::make_unique<std::array<Table, kTables>>();

@@ -1,6 +1,6 @@
 // The part of DeadLetterRetries that sends dead letters to a topic, for all its groups. A topic may refuse any of them,
 // and the next one must not overtake a letter that it will take later. So they go in runs: a run shares one sync, and
-// ends with the first letter that does not enter the log at once.
+// ends with the first letter that does not enter the log at once. Alike neighbours share a send, until one is refused.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/stream_calls.h"
 #include "services/broker/delivery/topic_moves.h"
+#include "services/broker/retention/capacity.h"
 #include "services/broker/send/placement.h"
 #include "services/broker/settle/dead_letter_retries.h"
 #include "services/broker/settle/dead_letter_store.h"
@@ -29,18 +30,21 @@ absl::Status WasStored(const std::string& topic, bool has_group, const absl::Sta
     const bool exceeds_capacity = V2CodeOf(sent.status()) == V2CodeOf(errors::PayloadTooLarge(""));
     return exceeds_capacity ? errors::TooManyRequests(sent.status().message()) : sent.status();
   }
-  if (!sent->front().status.ok() || sent->front().offset >= 0) return sent->front().status;
+  for (const SendOutcome& outcome : *sent) {
+    if (!outcome.status.ok()) return outcome.status;
+  }
+  if (sent->front().offset >= 0) return absl::OkStatus();
   const std::string dropped = absl::StrCat("dropped, because topic '", topic, "' is full");
   return has_group ? absl::ResourceExhaustedError(dropped) : absl::FailedPreconditionError(dropped);
 }
 
-// Sends letters without waiting for the answers. Each is a send of its own, because letters differ in their topics,
-// queues and types, and a topic has room and quota for any number of them. None is stored after one that has failed.
+// Sends letters without waiting for the answers. None is stored after one that has failed.
 class SendRun {
  public:
   explicit SendRun(Sender& sender) : sender_(sender) {}
 
-  // Returns false if the letter was refused or has to wait, which ends the run. `done` may run before this returns.
+  // Returns false if the send was refused or has to wait, which ends the run. `done` may run before this returns. It
+  // gets the result, and whether the send had entered the log.
   template <class Answer>
   bool Add(SendCommand send, Answer done) {
     const uint64_t number = sent_++;
@@ -50,7 +54,7 @@ class SendRun {
                    done = std::move(done)](const absl::StatusOr<std::vector<SendOutcome>>& sent) mutable {
       const absl::Status stored = WasStored(topic, has_group, sent);
       chain->Answered(number, stored.ok());
-      done(stored);
+      done(stored, chain->HasEntered(number));
     };
     sender_.Send(std::move(send), std::move(answer));
     return chain_->HasEntered(number);
@@ -61,6 +65,11 @@ class SendRun {
   std::shared_ptr<SendChain> chain_ = std::make_shared<SendChain>();
   uint64_t sent_ = 0;
 };
+
+// Both are of RedriveOf(), for one topic.
+bool AreAlike(const SendCommand& a, const SendCommand& b) {
+  return a.type == b.type && a.queue == b.queue && a.is_classic == b.is_classic && a.are_copies == b.are_copies;
+}
 
 bool AllowsTopic(const RetryLettersCommand::Redrive& redrive, const std::string& topic) {
   return redrive.allows_any_topic || std::ranges::contains(redrive.allowed_topics, topic);
@@ -119,19 +128,40 @@ void DeadLetterRetries::RedriveRun(const Running& batch) {
   batch->unfinished = 1;
   context_.copies.Begin();
   SendRun run(sender_);
-  for (const size_t end = batch->at + kLettersOfRun; batch->at < std::min(end, batch->last.value_or(results.size()));) {
-    const size_t at = batch->at++;
-    std::optional<SendCommand> send = PrepareRedrive(batch, at);
+  const size_t end_of_run = batch->at + kLettersOfRun;
+  const auto end = [&] { return std::min(end_of_run, batch->last.value_or(results.size())); };
+  for (std::optional<SendCommand> ahead; batch->at < end();) {
+    const size_t first = batch->at++;
+    std::optional<SendCommand> send = ahead ? std::exchange(ahead, std::nullopt) : PrepareRedrive(batch, first);
     if (!send.has_value()) continue;
+    ahead = JoinAlike(*batch, end(), *send);
     ++batch->unfinished;
-    const auto answered = [this, batch, at](const absl::Status& stored) {
-      OnRedriven(batch, at, stored);
+    const auto answered = [this, batch, first, after = batch->at](const absl::Status& stored, bool has_entered) {
+      if (has_entered || after == first + 1) {
+        for (size_t at = first; at < after; ++at) OnRedriven(batch, at, stored);
+      } else {  // The topic may take some of them. This was the run's last send, so none has overtaken them.
+        batch->goes_singly = true;
+        batch->at = first;
+      }
       EndPartOfRun(batch);
     };
     if (!run.Add(*std::move(send), answered)) break;
   }
   if (batch->at == batch->last) ++batch->at;  // That letter has its answer, because its topic could not be looked up.
   EndPartOfRun(batch);
+}
+
+std::optional<SendCommand> DeadLetterRetries::JoinAlike(LetterBatch& batch, size_t end, SendCommand& send) {
+  // A topic with a capacity would drop a whole send, or let it wait, although it has room for a part.
+  if (batch.goes_singly || Capacity::IsLimited(*context_.state.FindTopic(send.topic))) return std::nullopt;
+  for (; batch.at < end; ++batch.at) {
+    const RetriedLetter& result = batch.answer.results[batch.at];
+    if (result.outcome != LetterOutcome::kRetried || result.topic != send.topic) break;
+    std::optional<SendCommand> next = RedriveHere(result.topic, *ParseMessageRecord(result.letter.record.view()));
+    if (!next.has_value() || !AreAlike(send, *next)) return next;
+    send.messages.push_back(std::move(next->messages.front()));
+  }
+  return std::nullopt;
 }
 
 std::optional<SendCommand> DeadLetterRetries::PrepareRedrive(const Running& batch, size_t at) {
@@ -203,7 +233,8 @@ void DeadLetterRetries::StoreRedrives(const std::string& topic, std::vector<std:
         answered(view.ok() ? errors::HaNotAvailable(absl::StrCat("topic '", topic, "' takes no messages here now"))
                            : errors::MessageCorrupted(view.status().message()));
       }
-      if (!send.has_value() || !run.Add(*std::move(send), answered)) break;
+      const auto count = [answered](const absl::Status& status, bool /*has_entered*/) { answered(status); };
+      if (!send.has_value() || !run.Add(*std::move(send), count)) break;
     }
     stored->EndOne();
   });

@@ -80,6 +80,9 @@ class DeadLetterRetries {
   std::optional<SendCommand> PrepareRedrive(const Running& batch, size_t at);
   // Nothing: this shard does not take the letter for that topic.
   std::optional<SendCommand> RedriveHere(const std::string& name, const MessageView& letter);
+  // Adds the letters before `end` that follow and can share its send. Returns the send of the next one, if it has made
+  // it.
+  std::optional<SendCommand> JoinAlike(LetterBatch& batch, size_t end, SendCommand& send);
   void OnRedriven(const Running& batch, size_t at, const absl::Status& stored);
   void EndPartOfRun(const Running& batch);
   // The results after `last` are left for another run.

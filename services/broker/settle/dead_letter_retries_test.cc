@@ -10,8 +10,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/send/placement.h"
 #include "services/broker/state/message_retries.h"
 #include "services/broker/testing/shard_world.h"
+#include "services/common/encoding/wire_writer.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/sim/test_seed.h"
 
@@ -28,6 +30,19 @@ Bodies NumberedLetters(int count) {
   return bodies;
 }
 
+// The records name their message group, as those of real producers do.
+SendCommand OrderedSendOf(const std::string& topic, const Bodies& bodies) {
+  SendCommand send = ShardWorld::MakeFifo(topic, bodies);
+  for (NewMessage& message : send.messages) {
+    MessageView view = ParseMessageRecord(message.record).value();
+    std::string system(view.system);
+    wire::Writer(system).Bytes(kMessageGroupField, "a");
+    view.system = system;
+    message.record = EncodeMessageRecord(view);
+  }
+  return send;
+}
+
 Bodies LastOfEach(const Bodies& bodies) {
   Bodies last;
   for (const std::string& body : bodies) {
@@ -42,23 +57,39 @@ class LetterWorld : public ShardWorld {
  public:
   explicit LetterWorld(const index::Capacity& capacity = {}) : ShardWorld(sim::TestSeed()) {
     definitions.groups["g"] = {.name = "g", .version = 50};
+    definitions.groups["marks"] = {.name = "marks", .version = 49, .order = index::DeliveryOrder::kConcurrent};
     definitions.topics["t"] = {
         .name = "t", .topic_id = 51, .version = 51, .type = index::TopicType::kMixed, .queues = 4};
     definitions.topics["t"].capacity = capacity;
     definitions.topics["%DLQ%g"] = {
         .name = "%DLQ%g", .topic_id = 52, .version = 52, .type = index::TopicType::kMixed, .queues = 1};
     Start();
-    EXPECT_TRUE(Receive("t", "g").ok());
+    EXPECT_THAT(Consume(), testing::IsEmpty());  // This subscribes the group.
   }
 
-  // They have failed in the queues in turn.
+  // They have failed in the queues in turn, three in each.
   void AddLetters(SendCommand send) {
     int32_t number = 0;
     for (NewMessage& message : send.messages)
-      message.record = EncodeCopy(ParseMessageRecord(message.record).value(), {.topic = "t", .queue = number++ % 4});
+      message.record =
+          EncodeCopy(ParseMessageRecord(message.record).value(), {.topic = "t", .queue = number++ / 3 % 4});
     ASSERT_TRUE(Ask<std::vector<SendOutcome>>([&](auto done) { shard->Send(send, done); }).ok());
   }
-  void AddOrderedLetters(const Bodies& bodies) { AddLetters(MakeFifo("%DLQ%g", bodies)); }
+  void AddOrderedLetters(const Bodies& bodies) { AddLetters(OrderedSendOf("%DLQ%g", bodies)); }
+
+  // All that the group gets in its topic, also as retries.
+  Bodies Consume() {
+    ReceiveCommand receive;
+    receive.wait = absl::Seconds(1);
+    Bodies bodies;
+    for (auto got = Receive("t", "g", receive); got.ok() && !got->empty(); got = Receive("t", "g", receive)) {
+      for (const Delivered& one : *got) {
+        bodies.push_back(Body(one));
+        EXPECT_EQ(Ack("t", "g", one.receipt_handle), absl::OkStatus());
+      }
+    }
+    return bodies;
+  }
 
   static RetryLettersCommand CommandTo(SendLetters where) {
     RetryLettersCommand command;
@@ -101,7 +132,7 @@ TEST_P(DeadLettersInBulkTest, ABatchTakesAFewReadsAndSyncs) {
 
   EXPECT_LT(reads, 50);
   EXPECT_LT(syncs, 50);
-  EXPECT_THAT(world.Drain("t", "g"), testing::UnorderedElementsAreArray(bodies));
+  EXPECT_THAT(world.Consume(), testing::UnorderedElementsAreArray(bodies));
 }
 
 TEST_P(DeadLettersInBulkTest, APowerLossAtAnyStepLosesNoneAndEndsTheirGroupInOrder) {
@@ -116,7 +147,7 @@ TEST_P(DeadLettersInBulkTest, APowerLossAtAnyStepLosesNoneAndEndsTheirGroupInOrd
     world.Start();
     world.Run(LetterWorld::CommandTo(GetParam()));
 
-    ASSERT_EQ(LastOfEach(world.Drain("t", "g")), bodies) << steps;
+    ASSERT_EQ(LastOfEach(world.Consume()), bodies) << steps;
   }
 }
 
@@ -132,7 +163,7 @@ TEST_P(DeadLettersInBulkTest, ACleanStopAtAnyStepSendsEachOnce) {
     world.Start();
     world.Run(LetterWorld::CommandTo(GetParam()));
 
-    ASSERT_EQ(world.Drain("t", "g"), bodies) << steps;
+    ASSERT_EQ(world.Consume(), bodies) << steps;
   }
 }
 
@@ -153,7 +184,7 @@ TEST_P(DeadLettersInBulkTest, SmallBatchesOfASelectionSkipNoLetterThatTheyHaveRe
   }
 
   EXPECT_THAT(sizes, testing::ElementsAre(2, 2, 1));
-  EXPECT_THAT(world.Drain("t", "g"), testing::UnorderedElementsAre("1", "2", "3", "4", "5"));
+  EXPECT_THAT(world.Consume(), testing::UnorderedElementsAre("1", "2", "3", "4", "5"));
 }
 
 INSTANTIATE_TEST_SUITE_P(BothWays, DeadLettersInBulkTest,
@@ -170,11 +201,29 @@ TEST(RedriveRunTest, NoLetterOfAMessageGroupOvertakesOneThatAFullTopicRefusesOrD
     EXPECT_TRUE(first.ends_run);
     ASSERT_THAT(first.results, testing::SizeIs(4));
     EXPECT_EQ(first.results.back().outcome, RetriedLetter::Outcome::kRefused);
-    EXPECT_THAT(world.Drain("t", "g"), testing::ElementsAre("a-0", "a-1", "a-2"));
+    EXPECT_THAT(world.Consume(), testing::ElementsAre("a-0", "a-1", "a-2"));
     world.scheduler.RunFor(absl::Seconds(2));
     EXPECT_FALSE(world.Run(LetterWorld::CommandTo(SendLetters::kToTopic)).ends_run);
-    EXPECT_THAT(world.Drain("t", "g"), testing::ElementsAre("a-3", "a-4"));
+    EXPECT_THAT(world.Consume(), testing::ElementsAre("a-3", "a-4"));
   }
+}
+
+TEST(RedriveRunTest, AfterASendOfSeveralIsRefusedEachLetterGetsItsOwnAnswer) {
+  const common::LogCapture quiet;
+  LetterWorld world;
+  world.definitions.topics["plain"] = {
+      .name = "plain", .topic_id = 54, .version = 54, .type = index::TopicType::kNormal, .queues = 1};
+  world.AddLetters(ShardWorld::MakeSend("%DLQ%g", {"1", "2"}, ""));
+  world.AddOrderedLetters(NumberedLetters(3));
+  world.AddLetters(ShardWorld::MakeSend("%DLQ%g", {"3", "4"}, ""));
+  RetryLettersCommand command = LetterWorld::CommandTo(SendLetters::kToTopic);
+  command.redrive = {.to = "plain", .allowed_topics = {"plain"}};
+
+  const RetriedLetters batch = world.Run(command);
+
+  EXPECT_FALSE(batch.ends_run);
+  EXPECT_EQ(std::ranges::count(batch.results, RetriedLetter::Outcome::kRefused, &RetriedLetter::outcome), 3);
+  EXPECT_THAT(world.Drain("plain", "reader"), testing::ElementsAre("1", "2", "3", "4"));
 }
 
 TEST(RedriveRunTest, ASmallLetterDoesNotOvertakeOneThatIsLargerThanTheTopicsCapacity) {
@@ -184,14 +233,14 @@ TEST(RedriveRunTest, ASmallLetterDoesNotOvertakeOneThatIsLargerThanTheTopicsCapa
 
   EXPECT_TRUE(world.Run(LetterWorld::CommandTo(SendLetters::kToTopic)).ends_run);
 
-  EXPECT_THAT(world.Drain("t", "g"), testing::ElementsAre("a-0"));
+  EXPECT_THAT(world.Consume(), testing::ElementsAre("a-0"));
 }
 
 TEST(RedriveRunTest, CopiesFromAnotherShardAreStoredUpToTheFirstRefusal) {
   const common::LogCapture quiet;
   LetterWorld world({.messages = 3});
   std::vector<std::string> copies;
-  for (const NewMessage& message : ShardWorld::MakeFifo("t", NumberedLetters(5)).messages)
+  for (const NewMessage& message : OrderedSendOf("t", NumberedLetters(5)).messages)
     copies.push_back(message.record.Flat());
   const auto store = [&] {
     return world.Ask<size_t>([&](auto done) { world.shard->StoreRedrives("t", copies, done); });
@@ -200,7 +249,7 @@ TEST(RedriveRunTest, CopiesFromAnotherShardAreStoredUpToTheFirstRefusal) {
   EXPECT_EQ(store().value(), 3U);
   EXPECT_TRUE(absl::IsResourceExhausted(store().status()));
 
-  EXPECT_THAT(world.Drain("t", "g"), testing::ElementsAre("a-0", "a-1", "a-2"));
+  EXPECT_THAT(world.Consume(), testing::ElementsAre("a-0", "a-1", "a-2"));
 }
 
 TEST(DeadLetterMoveTest, ACleanStopAtAnyStepLeavesOneLetter) {

@@ -36,6 +36,7 @@ struct LetterBatch {
   std::vector<uint32_t> holds;             // one for each result
   absl::btree_set<std::string> looked_up;  // topics
   std::optional<size_t> last;              // the first result that was refused for now, so that none may follow it
+  bool goes_singly = false;                // a send of several letters was refused
   absl::Status failure;                    // the first error of reading or recalling a delayed message
 
   bool is_full() const {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/container/btree_map.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/slices.h"
@@ -29,7 +30,12 @@ uint64_t MarkOf(const SubscribedQueue& queue, uint32_t serial) {
 std::vector<std::pair<int64_t, uint32_t>> HeldBehind(SubscribedQueue& queue, int64_t offset) {
   std::vector<std::pair<int64_t, uint32_t>> behind;
   const uint64_t line = queue.progress.Find(offset)->group;
-  if (line == 0) return behind;
+  // Most lines have no other message out, and that is known without a look at all that wait.
+  bool has_others = false;
+  queue.progress.ForEachOut([&, own = queue.progress.Find(offset)](const Flight& other) {
+    has_others |= other.group == line && &other != own;
+  });
+  if (line == 0 || !has_others) return behind;
   queue.progress.ForEachFlight([&](int64_t later, const Flight& other) {
     if (later > offset && other.group == line && StateOfFlight(other) == DeliveryState::kHeld)
       behind.emplace_back(later, other.serial);
@@ -64,11 +70,12 @@ absl::StatusOr<DeliveryList> Remedies::List(const ListDeliveriesCommand& command
   constexpr size_t kMostStoreTimes = 200;  // each may read the index
   if (context_.state.FindGroup(command.group) == nullptr) return NoSuchGroup(command.group);
   std::vector<Listed> listed;
+  int64_t more = 0;
   rules_.consumers.ForEachOfGroup(command.group, [&](Subscription& subscription) {
     if (!subscription.in_use() || (!command.topic.empty() && subscription.topic_name() != command.topic)) return;
     for (const auto& queue : subscription.queues()) {
       AddFetched(*queue, listed);
-      AddFlights(*queue, listed);
+      more += AddFlights(*queue, command, listed);
     }
   });
   std::erase_if(listed, [&](const Listed& one) {
@@ -77,25 +84,39 @@ absl::StatusOr<DeliveryList> Remedies::List(const ListDeliveriesCommand& command
   });
   std::ranges::stable_sort(listed, std::less<>(), &Listed::since_ms);
 
-  DeliveryList list{.deliveries = {}, .total = std::ssize(listed)};
+  DeliveryList list{.deliveries = {}, .total = std::ssize(listed) + more};
   for (size_t i = 0; i < std::min(listed.size(), command.max); ++i)
     list.deliveries.push_back(Describe(listed[i], i < kMostStoreTimes || listed[i].state == DeliveryState::kFetched));
   return list;
 }
 
-void Remedies::AddFlights(SubscribedQueue& queue, std::vector<Listed>& listed) {
-  absl::btree_map<uint64_t, size_t> heads;  // of message groups: where they are in `listed`
-  int64_t since_ms = INT64_MIN;
+int64_t Remedies::AddFlights(SubscribedQueue& queue, const ListDeliveriesCommand& command,
+                             std::vector<Listed>& listed) const {
+  constexpr size_t kNotSeen = SIZE_MAX, kNotListed = SIZE_MAX - 1;
+  absl::flat_hash_map<uint64_t, size_t> heads;  // of message groups with messages out: where they are in `listed`
+  queue.progress.ForEachOut([&](const Flight& flight) { heads[flight.group] = kNotSeen; });
+  heads.erase(0);
+  const auto is_of_client = [&](const Flight& flight) {
+    if (command.client_id.empty()) return true;
+    const std::string_view own = queue.subscription.client_id();
+    return own.empty() ? rules_.clients.IdOf(flight.client) == command.client_id : own == command.client_id;
+  };
+  const size_t before = listed.size();
+  int64_t since_ms = INT64_MIN, more = 0;
   queue.progress.ForEachFlight([&](int64_t offset, const Flight& flight) {
     const DeliveryState state = StateOfFlight(flight);
     if (state == DeliveryState::kAny) return;
-    if (flight.group != 0) {
-      const auto [head, is_first] = heads.try_emplace(flight.group, listed.size());
-      if (!is_first && state == DeliveryState::kHeld) ++listed[head->second].held_behind;
-    }
     since_ms = std::max(since_ms, flight.since_ms);
-    listed.push_back({.queue = &queue, .offset = offset, .state = state, .since_ms = since_ms});
+    const bool is_wanted = (command.state == DeliveryState::kAny || state == command.state) && is_of_client(flight);
+    const bool is_listed = is_wanted && listed.size() - before < command.max;
+    if (const auto head = heads.empty() ? heads.end() : heads.find(flight.group); head != heads.end()) {
+      if (head->second < kNotListed && state == DeliveryState::kHeld) ++listed[head->second].held_behind;
+      if (head->second == kNotSeen) head->second = is_listed ? listed.size() : kNotListed;
+    }
+    if (is_listed) listed.push_back({.queue = &queue, .offset = offset, .state = state, .since_ms = since_ms});
+    if (is_wanted && !is_listed) ++more;
   });
+  return more;
 }
 
 void Remedies::AddFetched(SubscribedQueue& queue, std::vector<Listed>& listed) {

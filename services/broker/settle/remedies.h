@@ -50,7 +50,8 @@ class Remedies {
   struct Listed;
   using Action = SettleDeliveriesCommand::Action;
 
-  void AddFlights(SubscribedQueue& queue, std::vector<Listed>& listed);
+  // Adds the first ones that the command asks for, and returns how many more there are.
+  int64_t AddFlights(SubscribedQueue& queue, const ListDeliveriesCommand& command, std::vector<Listed>& listed) const;
   void AddFetched(SubscribedQueue& queue, std::vector<Listed>& listed);
   OpenDelivery Describe(const Listed& listed, bool with_store_time);
   // Null: its topic, or its client's place in a broadcast group, is gone.

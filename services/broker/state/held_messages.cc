@@ -6,7 +6,6 @@
 #include <string_view>
 
 #include "absl/functional/function_ref.h"
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/state/slice_bounds.h"
 #include "services/common/base/status.h"
@@ -45,10 +44,13 @@ std::string CountsKey(uint32_t lane) {
 
 std::string DueKey(HeldLine line, uint32_t lane, HeldDue due) {
   std::string key;
-  key.reserve(2 + sizeof lane + kDueBytes + 1);
+  key.reserve(3 + sizeof lane + kDueBytes);
   key += 'w';
-  key += lane == kSharedLane ? static_cast<char>(line) : absl::ascii_toupper(static_cast<unsigned char>(line));
-  if (lane != kSharedLane) index::AppendBigEndian32(key, lane);
+  key += static_cast<char>(line);
+  if (lane != kSharedLane) {
+    key += '\xff';  // No time begins with this byte, so the shared lane ends before all others.
+    index::AppendBigEndian32(key, lane);
+  }
   index::AppendBigEndian64(key, static_cast<uint64_t>(due.due_ms));
   index::AppendBigEndian64(key, static_cast<uint64_t>(due.id));
   return key;
@@ -483,8 +485,9 @@ void HeldMessages::TrimBodies(LogPosition begin, size_t max, index::KvBatch& bat
 }
 
 void HeldMessages::ScanLane(HeldLine line, uint32_t lane, HeldDue after, HeldDue last, size_t max, std::vector<HeldDue>& due) const {
-  const std::string from = DueKey(line, lane, after);
-  const auto it = kv_.Scan(from + '\0', DueKey(line, lane, last) + '\0');
+  const std::string from = DueKey(line, lane, after), to = DueKey(line, lane, last);
+  if (from >= to) return;
+  const auto it = kv_.Scan(from + '\0', to + '\0');
   for (; max > 0 && it->Valid(); it->Next()) {
     if (it->key().size() != from.size()) continue;
     const std::string_view key = it->key().substr(from.size() - kDueBytes);

@@ -278,7 +278,8 @@ TEST_F(ShardBroadcastTest, EachPodOfARollingRestartGetsWhatItsPredecessorMissedA
     const std::string body = "without " + std::exchange(pod, "new-" + pod);
     Send({body});
     for (const std::string& other : pods) {
-      if (other != pod) EXPECT_THAT(Drain(other), ElementsAre(body));
+      if (other == pod) continue;
+      EXPECT_THAT(Drain(other), ElementsAre(body));
     }
     ASSERT_TRUE(Connect(pod).ok());
     EXPECT_THAT(Drain(pod), ElementsAre(body));

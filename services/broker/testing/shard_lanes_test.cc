@@ -159,7 +159,7 @@ TEST_F(ShardLanesTest, TheFloodOfADeletedTopicIsDropped) {
 
   world.scheduler.RunFor(absl::Minutes(2));
 
-  EXPECT_FALSE(world.kv->Scan("wT", "wU")->Valid());
+  EXPECT_FALSE(world.kv->Scan("wt", "wu")->Valid());
   EXPECT_FALSE(world.kv->Scan("wn", "wo")->Valid());
 }
 

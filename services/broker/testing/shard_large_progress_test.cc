@@ -48,7 +48,11 @@ class LargeProgressTest : public ShardHeldTest, public testing::WithParamInterfa
       while (world.Receive("t", "g", command).ok()) {
       }
     }
-    world.scheduler.RunFor(absl::Seconds(1));
+    // To pass the messages behind the blocked ones has changed every line, but only a delivery has that written.
+    for (int i = 0; i < 2; ++i) {
+      PassNewMessage();
+      world.scheduler.RunFor(absl::Seconds(2));
+    }
   }
   // A new message is sent and acknowledged. Earlier ones of its kind may come again, but no blocked one.
   void PassNewMessage() {
@@ -126,6 +130,26 @@ TEST_P(LargeProgressTest, ANewLeaderTakesItOverAndSavesItInBoundedSteps) {
 
   for (const auto& [key, copy] : world.progress.kept) EXPECT_LE(index::EntriesOf(copy), size_t{2 * kPartSize});
   EXPECT_LE(MostVisitsWithin(kWait), kMostVisitsInStep);  // All fall due together.
+  ExpectBlockedOnesComeOnceAndInOrder();
+}
+
+TEST_P(LargeProgressTest, NoAcknowledgementWaitsForANewLeaderToWriteItAgain) {
+  world.Start();
+  Block(3000);
+  world.Kill();
+  world.Start();
+  world.progress.write_takes = absl::Milliseconds(200);  // All parts take more than two seconds.
+
+  for (int i = 0; i < 20; ++i) {
+    const absl::Time before = world.clock.Now();
+    PassNewMessage();
+    EXPECT_LT(world.clock.Now() - before, absl::Seconds(1));
+    world.scheduler.RunFor(absl::Milliseconds(150));
+  }
+
+  world.Kill();
+  world.Start();
+  PassNewMessage();
   ExpectBlockedOnesComeOnceAndInOrder();
 }
 

@@ -78,7 +78,7 @@ TEST_F(LostHeldMessageTest, OneThatRetentionHasOverlookedKeepsItsSegment) {
 TEST_F(LostHeldMessageTest, ALineOfTimersThatEndsBeforeItsCountIsDamage) {
   world.Stop();
   index::KvBatch hide;
-  hide.Delete(world.kv->Scan("wT", "wU")->key());
+  hide.Delete(world.kv->Scan("wt", "wu")->key());
   world.kv->Write(hide);
 
   ASSERT_TRUE(world.TryStart().ok());

@@ -157,7 +157,7 @@ TEST_F(ShardStepsTest, RetentionCarriesWaitingMessagesInBoundedSteps) {
 
   ExpectRemovedInBoundedSteps();
 
-  EXPECT_EQ(Rows("wT"), kStored);
+  EXPECT_EQ(Rows("wt"), kStored);
   EXPECT_EQ(Rows("wb"), kStored);
 }
 
@@ -245,7 +245,7 @@ TEST_F(ShardStepsTest, MessagesThatFallDueAtOneInstantAreReleasedInBoundedSteps)
 
   const MostWork most = Watch(absl::Minutes(2));
 
-  EXPECT_EQ(Rows("wT"), 0);
+  EXPECT_EQ(Rows("wt"), 0);
   EXPECT_LE(most.rows, kMostRows);
   EXPECT_LE(most.rows_to_apply, kMostRowsToApply);
 }
@@ -1087,7 +1087,7 @@ TEST_F(FloodTest, WhatWaitsForItsTurnIsBounded) {
   EXPECT_GE(stored_.size(), 9u);
   EXPECT_FALSE(refused_.empty());
   EXPECT_NE(why_.message().find("topic 'later' gets messages faster"), std::string::npos) << why_;
-  EXPECT_EQ(Rows("wT"), std::ssize(stored_) * kBatch);
+  EXPECT_EQ(Rows("wt"), std::ssize(stored_) * kBatch);
 }
 
 TEST_F(FloodTest, WhatWaitsForItsTurnIsAnsweredWhenTheShardStops) {
@@ -1276,7 +1276,7 @@ TEST_F(FollowerStepsTest, AFloodIsAppliedInBoundedStepsButSharesItsSyncs) {
 
   EXPECT_GE(world.Status().log.committed.value - before.committed.value, 32);
   for (auto& [id, replica] : replicas_) {
-    EXPECT_EQ(RowsOf(replica.kv, "wT"), 64 * 50) << id;
+    EXPECT_EQ(RowsOf(replica.kv, "wt"), 64 * 50) << id;
     std::optional<absl::StatusOr<ShardStatus>> status;
     replica.shard->Status([&status](auto result) { status = std::move(result); });
     EXPECT_LE(world.Await(status)->log.syncs, before.syncs + 24) << id;  // each of the small segments takes some
@@ -1294,7 +1294,7 @@ TEST_F(FollowerStepsTest, AllReplicasReleaseAFloodInBoundedStepsAndIntoTheSameRo
     return rows;
   };
   for (const auto& [id, replica] : replicas_) {
-    EXPECT_EQ(RowsOf(replica.kv, "wT"), 0) << id;
+    EXPECT_EQ(RowsOf(replica.kv, "wt"), 0) << id;
     EXPECT_LE(RowsOf(replica.kv, "wd") + RowsOf(replica.kv, "q"), kStored / 16) << id;
     EXPECT_TRUE(rows_of_held(replica) == rows_of_held(replicas_.at(1))) << id;
   }
@@ -1312,7 +1312,7 @@ TEST_F(FollowerStepsTest, ANewLeaderAndSearchesPassReleasedTimersInBoundedSteps)
   ExpectBoundedSteps(absl::Minutes(1));
 
   EXPECT_EQ(found, 32u);
-  for (const auto& [id, replica] : replicas_) EXPECT_EQ(RowsOf(replica.kv, "wT"), 0) << id;
+  for (const auto& [id, replica] : replicas_) EXPECT_EQ(RowsOf(replica.kv, "wt"), 0) << id;
 }
 
 // Each of many groups has progress in one of a few topics, and lacks its only message.

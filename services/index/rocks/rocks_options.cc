@@ -45,8 +45,9 @@ class QueuePrefix : public rocksdb::SliceTransform {
     // Held messages mostly come, and fall due, in the order of their keys.
     if (key.starts_with("w") && (key.size() == 2 || key.size() == 2 + sizeof(uint64_t) || key.size() == 2 + 2 * sizeof(uint64_t))) return 2;
     // The lane of a topic has hints of its own, and so have its counts.
-    constexpr size_t kLaneBytes = 2 + sizeof(uint32_t);
-    if (key.starts_with("w") && (key.size() == kLaneBytes || key.size() == kLaneBytes + 2 * sizeof(uint64_t))) return kLaneBytes;
+    constexpr size_t kLaneBytes = 3 + sizeof(uint32_t), kCountsBytes = 2 + sizeof(uint32_t);
+    if (key.starts_with("w") && key.size() == kLaneBytes + 2 * sizeof(uint64_t)) return kLaneBytes;
+    if (key.starts_with("wn") && key.size() == kCountsBytes) return kCountsBytes;
     return key.size() == 2 + sizeof(uint64_t) && key.starts_with("mo") ? 2 : 0;
   }
 };

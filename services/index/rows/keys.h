@@ -41,7 +41,7 @@
 //   held messages (timers, half messages), a broker shard only; see broker/held_messages.h:
 //   'w' 'i' id u64                                            state of one held message
 //   'w' 't' | 'h' | 'p'  due i64 ms | id u64                  nothing; timers, half messages, parked half messages, in the order of their time
-//   'w' 'T' | 'H' | 'P'  topic_id u32 | due i64 ms | id u64   nothing; the same in the lane of their topic, if they were sent in format version 5
+//   'w' 't' | 'h' | 'p'  255 | topic_id u32 | due | id        nothing; the same in the lane of their topic, if they were sent in format version 5
 //   'w' 'b' position u64                                      id i64: whose body lies there | queue + 1 u32 | producer group u64, unless both are 0
 //   'w' 'd' position u64                                      id i64: who ended (was released or dropped) by the record there. If that is a packed release,
 //                                                             up to 63 ids of the releases before it in its entry come first

@@ -236,10 +236,10 @@ def floods() -> Iterator[Scene]:
             replace(command("transaction list"), work=[listing("transaction list --max={size}", "messageId")]),
             Row("transactions: a restart", halves, [restart()], [metric("undecided_transactions")], neighbour=""),
             Row(
-                "transactions: some are decided by hand",
+                "transactions: all are decided by hand",
                 "fulmarctl transaction commit, fulmarctl transaction rollback",
-                [steps.decide_some],
-                [stored(5)],
+                [steps.decide_all],
+                [stored(part(2))],
                 via="fulmarctl",
                 base="single",
             ),

@@ -173,14 +173,14 @@ def look_up_last(command: str) -> Step:
     return step
 
 
-def decide_some(stage: Stage) -> int:
-    """Commits five of the open transactions, and rolls five back."""
-    last = Send(messages=10, first=stage.size - 10)
-    lines = stage.run(stage.options.load, *last.command(stage), "--via=print").splitlines()
+def decide_all(stage: Stage) -> None:
+    """Commits half of the open transactions by the ids of their messages, and rolls the others back."""
+    at_once = 10_000
+    lines = stage.run(stage.options.load, *Send(body_bytes=1).command(stage), "--via=print").splitlines()
     ids = [json.loads(line)["messageId"] for line in lines]
-    stage.ctl("transaction", "commit", *ids[:5])
-    stage.ctl("transaction", "rollback", *ids[5:])
-    return len(ids)
+    for how, half in (("commit", ids[::2]), ("rollback", ids[1::2])):
+        for first in range(0, len(half), at_once):
+            stage.ctl("transaction", how, *half[first : first + at_once])
 
 
 def send_among_others(stage: Stage) -> None:
