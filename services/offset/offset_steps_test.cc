@@ -189,16 +189,20 @@ TEST_F(WideGroupStepsTest, MeanwhileAndAfterACrashItIsNotMixedWithThatOfANewGrou
   EXPECT_EQ(Count(left.ReadClaimed("s").value(), hidden_, 7), kGroups);
   EXPECT_EQ(std::ssize(left.ReadProgress("s", hidden_, topic_id_).value()), kGroups);
   EXPECT_TRUE(left.ReadProgress("s", "wide", topic_id_).value().empty());
-  Start();
-  ASSERT_TRUE(node_.EnsureGroup("wide").ok());
-  ASSERT_TRUE(node_.Claim("s", 1).ok());
-  ASSERT_TRUE(node_.Write("s", 1, {RowOf(999, /*cursor=*/1, /*sequence=*/1)}).ok());
-  node_.scheduler().RunFor(absl::Seconds(1));
+  const ProgressRecord of_new_group{"s", Term{1}, {RowOf(999, /*cursor=*/1, /*sequence=*/1)}};
+  const log::AppliedRecord record{log::RecordType::kProgress, index::ReadApplied(copy).position,
+                                  common::SharedBytes(Encode(of_new_group))};
+  ASSERT_TRUE(left.Apply({.end = record.position, .records = {&record, 1}}, [](const auto&) {}).ok());
+  ASSERT_TRUE(left.moves_progress());
+  while (left.sweeps()) left.SweepSome();
 
-  const OffsetNode::Progress claimed = node_.Claim("s", 1).value();
+  const OffsetNode::Progress claimed = left.ReadClaimed("s").value();
   EXPECT_EQ(Count(claimed, hidden_, 7), kGroups);
   EXPECT_EQ(Count(claimed, "wide", 1), 1);
   EXPECT_EQ(std::ssize(claimed), (2 * kGroups) + 1);
+  Start();
+  node_.scheduler().RunFor(absl::Seconds(1));
+  EXPECT_FALSE(kv_->Get("M").has_value());
 }
 
 }  // namespace

@@ -123,7 +123,7 @@ void Consumers::LeavePlaces(const std::string& name, const Group& group, Ended& 
     // The rows of channels cannot wait, and neither can a group that is to get places under its new name.
     const bool may_wait = index::IsHiddenName(group.definition.name) && place->channels() == nullptr;
     LeftPlace left{index::IdOf(group.definition), instances, std::move(place)};
-    may_wait && budget.spent() ? left_places_.push_back(std::move(left)) : KeepLeftPlace(std::move(left), ended);
+    may_wait&& budget.spent() ? left_places_.push_back(std::move(left)) : KeepLeftPlace(std::move(left), ended);
   }
   groups_.erase(name);
   FreeDropped();

@@ -61,7 +61,9 @@ class ProgressWrites {
   void BeginCopy(Sink sink);
   uint64_t& sequence() { return sequence_; }
   // Whether the next copy into this sink may follow the last one.
-  bool MayGoOnIn(Sink sink, bool may_split) { return (!std::exchange(wants_whole_, false) || may_split) && last_sink_ == sink; }
+  bool MayGoOnIn(Sink sink, bool may_split) {
+    return (!std::exchange(wants_whole_, false) || may_split) && last_sink_ == sink;
+  }
   // Completes `copy`, which says whether it replaces changes.
   void EndCopy(Sink sink, index::QueueProgress& copy);
   // Completes a whole copy for the log that only repeats the last one, and so gets no sequence of its own.

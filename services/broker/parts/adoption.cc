@@ -117,11 +117,10 @@ void Adoption::AdoptAll(std::vector<index::QueueProgress> claimed) {
   Begin();
   rules_.progress.UseService();
   next_reader_ = 0;
-  Slices::Run(context_, rules_.consumers.life(), common::Work::kGroups,
-              [this, term = context_.term, places = ClaimedPlaces(std::move(claimed)),
-               adopting = common::SlicedWork()]() mutable {
-                return !phase_.Claims(term) || AdoptSome(places, adopting);
-              });
+  Slices::Run(
+      context_, rules_.consumers.life(), common::Work::kGroups,
+      [this, term = context_.term, places = ClaimedPlaces(std::move(claimed)),
+       adopting = common::SlicedWork()]() mutable { return !phase_.Claims(term) || AdoptSome(places, adopting); });
 }
 
 void Adoption::Begin() {

@@ -1,9 +1,9 @@
 #include "services/broker/progress/history_check.h"
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <span>
-#include <functional>
 #include <string>
 
 #include "services/broker/base/slices.h"

@@ -147,8 +147,8 @@ bool ProgressCopies::LogHasChain(const SubscribedQueue& queue) const {
   const auto& logged = context_.state.logged_progress();
   const auto whole = logged.find(LoggedRowOf(queue, 0));
   return whole != logged.end() && whole->second.sequence == chain->base &&
-         std::distance(logged.upper_bound(LoggedRowOf(queue, chain->base)), logged.upper_bound(LoggedRowOf(queue, chain->last))) ==
-             chain->changes;
+         std::distance(logged.upper_bound(LoggedRowOf(queue, chain->base)),
+                       logged.upper_bound(LoggedRowOf(queue, chain->last))) == chain->changes;
 }
 
 SubscribedQueue* ProgressCopies::Find(std::pair<uint64_t, size_t> key) const {

@@ -21,8 +21,8 @@
 // So the old chain counts until the new one is complete, wherever a crash comes. An anchor without all its parts
 // still holds: it says that everything from the lowest open message on is open.
 //
-// A new leader continues the chain that it has restored. A sweep that has no chain to continue counts only with its anchor. Changes that fill several parts count only with
-// the last one. index::MergeChanges() reads all this.
+// A new leader continues the chain that it has restored. A sweep that has no chain to continue counts only with its
+// anchor. Changes that fill several parts count only with the last one. index::MergeChanges() reads all this.
 namespace fulmar::broker {
 
 // A queue has one chain for the flusher, and one for the periodic copies in the shard's log.

@@ -656,7 +656,7 @@ void OffsetState::RemoveProgressOfGroup(std::string_view group) {
 
 void OffsetState::SweepSome() {
   constexpr int kRowsAtOnce = 512;
-  if (move_) return GoOnMoving(kRowsAtOnce);
+  if (move_) return GoOnMoving(kRowsAtOnce / 2);  // Each is also written.
   if (subscriptions_.has_void_rows()) {
     for (const index::SubscriptionId& id : subscriptions_.ForgetSomeVoid()) batch_.Delete(index::SubscriptionKey(id.group, id.topic_id));
     return WriteBatch();
