@@ -23,9 +23,10 @@ class SplitMap {
   size_t size() const { return size_; }
   static constexpr Element* end() { return nullptr; }
   Element* find(Key key) {
+    if (last_ != nullptr && last_->first == key) return last_;
     Table& table = TableOf(key);
     const auto found = table.find(key);
-    return found == table.end() ? nullptr : &*found;
+    return last_ = found == table.end() ? nullptr : &*found;
   }
   const Element* find(Key key) const { return const_cast<SplitMap&>(*this).find(key); }
   bool contains(Key key) const { return find(key) != nullptr; }
@@ -36,22 +37,26 @@ class SplitMap {
     if (small_.size() == kSplitAt) Split();
     const auto [element, is_new] = TableOf(key).try_emplace(key);
     size_ += is_new ? 1 : 0;
-    return {&*element, is_new};
+    last_ = &*element;
+    return {last_, is_new};
   }
   Value& operator[](Key key) { return try_emplace(key).first->second; }
 
   void erase(Key key) {
     Table& table = TableOf(key);
     size_ -= table.erase(key);
+    last_ = nullptr;
+    // A consumer that keeps up empties the map again and again, so a small table keeps its room.
+    const bool may_shrink = large_ != nullptr || table.capacity() > kKeptCapacity;
+    if (may_shrink && table.size() < table.capacity() / 16) table.rehash(0);
     if (size_ == 0) large_ = nullptr;
-    if (size_ > 0 ? table.size() < table.capacity() / 16 : small_.capacity() > 16) TableOf(key).rehash(0);
   }
   void clear() { *this = {}; }
   // NOLINTEND(readability-identifier-naming)
 
  private:
   using Table = absl::flat_hash_map<Key, Value>;
-  static constexpr size_t kSplitAt = 7000, kTables = 256;
+  static constexpr size_t kKeptCapacity = 1024, kSplitAt = 7000, kTables = 256;
 
   // The last table gets twice as many keys as the first, so that they do not all grow in the same step.
   Table& TableOf(Key key) {
@@ -68,6 +73,7 @@ class SplitMap {
   Table small_;  // is empty while there are large ones
   std::unique_ptr<std::array<Table, kTables>> large_;
   size_t size_ = 0;
+  Element* last_ = nullptr;  // One message asks for its line several times in a row.
 };
 
 }  // namespace fulmar::broker
