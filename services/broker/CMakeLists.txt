@@ -163,7 +163,7 @@ fulmar_test(broker_test HOT
     queue/queue_model_test.cc
     base/quotas_test.cc
     groups/reset_mark_test.cc
-    state/dedup_index_test.cc
+    state/dedup/dedup_index_test.cc
     state/message_record_test.cc
     state/message_ttl_test.cc
     state/receipt_handle_test.cc

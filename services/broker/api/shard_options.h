@@ -54,7 +54,7 @@ struct ShardOptions {
 
   // Memory for the messages that are out or wait for a retry, in all groups (groups/waiting_work.h).
   int64_t waiting_work_bytes = 1 << 30;
-  // Memory for the tables that make dedup windows cheap (state/dedup_runs.h).
+  // Memory for the tables that make dedup windows cheap (state/dedup/dedup_runs.h).
   size_t dedup_table_bytes = 128 << 20;
 
   // Quotas a second: the defaults of topics and groups, and of every client id for its sends and for its deliveries. 0: no bound.

@@ -178,7 +178,7 @@ TEST_F(WaitingWorkTest, FailingGroupsShareOneBudgetAndAHealthyOneGoesOn) {
   StartWithBacklog();
 
   int waiting = FailAll("g");
-  EXPECT_NEAR(waiting, kBudgetMessages * 3 / 4, 2);
+  EXPECT_NEAR(waiting, 0.75 * kBudgetMessages, 2);
   for (const char* const group : {"b", "c", "d", "e"}) waiting += FailAll(group);
 
   EXPECT_LT(waiting, kBudgetMessages * 7 / 8);

@@ -15,7 +15,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "services/broker/base/shard_context.h"
-#include "services/broker/state/dedup_index.h"
+#include "services/broker/state/dedup/dedup_index.h"
 
 namespace fulmar::broker {
 

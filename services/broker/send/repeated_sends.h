@@ -13,7 +13,7 @@
 #include "services/broker/base/lifetime.h"
 #include "services/broker/base/shard_context.h"
 #include "services/broker/retention/capacity.h"
-#include "services/broker/state/dedup_index.h"
+#include "services/broker/state/dedup/dedup_index.h"
 #include "services/index/rows/key_index.h"
 
 namespace fulmar::broker {

@@ -10,7 +10,7 @@ namespace fulmar::broker {
 namespace {
 
 constexpr uint64_t kWorkOfPlain = 1, kWorkInGroup = 3, kWorkOfHeld = 8;
-constexpr uint64_t kWorkOfKeyInRun = 3, kWorkOfSingleKey = 12;  // in addition (state/dedup_index.h)
+constexpr uint64_t kWorkOfKeyInRun = 3, kWorkOfSingleKey = 12;  // in addition (state/dedup/dedup_index.h)
 // The topics that have costly messages in the log's queue share so much work. Other topics' sends wait for it.
 constexpr uint64_t kWorkInLog = 32'768, kSmallestShare = 512;
 constexpr uint64_t kMostWorkAhead = 1'000'000;

@@ -6,8 +6,8 @@ fulmar_library(fulmar_broker_state HOT
     channels/channel_rows.cc
     channels/channel_runs.cc
     cleaning_records.cc
-    dedup_index.cc
-    dedup_runs.cc
+    dedup/dedup_index.cc
+    dedup/dedup_runs.cc
     deleted_topic_rows.cc
     held_messages.cc
     held_records.cc
@@ -27,7 +27,7 @@ fulmar_library(fulmar_broker_state HOT
     shard_state_groups.cc shard_state_names.cc
   DEPS fulmar_common fulmar_log fulmar_index fulmar::sodium)
 
-fulmar_test(index_rows_test SRCS channels/channel_rows_model_test.cc dedup_runs_test.cc group_rows_model_test.cc index_rows_test.cc DEPS fulmar_broker_state fulmar_sim)
+fulmar_test(index_rows_test SRCS channels/channel_rows_model_test.cc dedup/dedup_runs_test.cc group_rows_model_test.cc index_rows_test.cc DEPS fulmar_broker_state fulmar_sim)
 
 fulmar_fuzzer(handles_fuzzer SRCS handles_fuzzer.cc DEPS fulmar_broker_state CORPUS corpus/handles)
 fulmar_fuzzer(broker_records_fuzzer SRCS records_fuzzer.cc DEPS fulmar_broker_state)

@@ -6,7 +6,7 @@
 #include "services/broker/state/channels/channel_records.h"
 #include "services/broker/state/channels/channel_runs.h"
 #include "services/broker/state/cleaning_records.h"
-#include "services/broker/state/dedup_index.h"
+#include "services/broker/state/dedup/dedup_index.h"
 #include "services/broker/state/held_records.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/records.h"

@@ -16,7 +16,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "services/broker/state/channels/channel_rows.h"
-#include "services/broker/state/dedup_index.h"
+#include "services/broker/state/dedup/dedup_index.h"
 #include "services/broker/state/deleted_topic_rows.h"
 #include "services/broker/state/channels/given_numbers.h"
 #include "services/broker/state/message_record.h"

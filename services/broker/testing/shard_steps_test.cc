@@ -14,7 +14,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
-#include "services/broker/state/dedup_runs.h"
+#include "services/broker/state/dedup/dedup_runs.h"
 #include "services/broker/testing/shard_cleaning_testing.h"
 #include "services/broker/testing/shard_held_testing.h"
 #include "services/index/rows/step_work_testing.h"

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "services/broker/state/dedup_entry.h"
-#include "services/broker/state/dedup_runs.h"
+#include "services/broker/state/dedup/dedup_entry.h"
+#include "services/broker/state/dedup/dedup_runs.h"
 #include "services/common/base/ids.h"
 #include "services/index/store/kv_store.h"
 

@@ -9,7 +9,7 @@
 #include <span>
 #include <vector>
 
-#include "services/broker/state/dedup_entry.h"
+#include "services/broker/state/dedup/dedup_entry.h"
 
 namespace fulmar::broker {
 

@@ -1,4 +1,4 @@
-#include "services/broker/state/dedup_index.h"
+#include "services/broker/state/dedup/dedup_index.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "services/broker/state/dedup_runs.h"
+#include "services/broker/state/dedup/dedup_runs.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "services/broker/state/dedup_index.h"
+#include "services/broker/state/dedup/dedup_index.h"
 #include "services/common/base/format_version.h"
 #include "services/common/sim/test_seed.h"
 #include "services/index/store/mem_kv.h"

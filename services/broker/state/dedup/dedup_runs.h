@@ -10,8 +10,8 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/functional/function_ref.h"
-#include "services/broker/state/dedup_entry.h"
-#include "services/broker/state/dedup_table.h"
+#include "services/broker/state/dedup/dedup_entry.h"
+#include "services/broker/state/dedup/dedup_table.h"
 #include "services/index/store/kv_store.h"
 
 namespace fulmar::broker {

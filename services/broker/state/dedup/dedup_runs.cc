@@ -1,4 +1,4 @@
-#include "services/broker/state/dedup_runs.h"
+#include "services/broker/state/dedup/dedup_runs.h"
 
 #include <algorithm>
 #include <bit>

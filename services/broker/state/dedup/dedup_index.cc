@@ -1,4 +1,4 @@
-#include "services/broker/state/dedup_index.h"
+#include "services/broker/state/dedup/dedup_index.h"
 
 #include <algorithm>
 #include <cstring>
