@@ -172,8 +172,8 @@ TEST_F(ChannelsTest, TheNextLeaderCountsWhatWasRemovedFromQueuesThatNobodyHasRea
   options.retention_time = absl::Minutes(5);
   topic().queues = 4;
   Begin();
-  Ok(Add("x", {"a"}));
   Say(Numbered("nobody", 20, "-1"));
+  Ok(Add("x", {"a"}));
   Say({"a-1"});
   ASSERT_THAT(Read("x"), ElementsAre("a-1"));
   FillLog();
