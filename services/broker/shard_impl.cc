@@ -446,6 +446,7 @@ void ShardImpl::Stop(absl::AnyInvocable<void() &&> done) {
     if (phase_ == Phase::kStopped) return std::move(done)();
     on_stopped_.push_back(std::move(done));
     if (phase_ == Phase::kStopping) return;
+    index_.CheckDamage();  // Otherwise the stop would wait for progress that is not written any more.
     const bool was_serving = phase_.ServesGroups();
     phase_.Enter(Phase::kStopping);
     handover_.End(phase_.WhyNot());

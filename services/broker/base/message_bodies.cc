@@ -41,9 +41,10 @@ void ReadWhereItLies(ShardContext& context, index::QueueId queue, const index::Q
   if (entry.held == 0) return context.log->Read(entry.position, entry.length, std::move(done));
   const std::optional<HeldState> held = context.state.held().Find(entry.held);
   if (!held || held->body.value == 0) {
-    context.Post([id = entry.held, done = std::move(done)]() mutable {
-      std::move(done)(absl::NotFoundError(absl::StrCat("held message ", id, " is gone")));
-    });
+    // A damaged index finds nothing either, and readers pass a message that is gone for good.
+    absl::Status why = context.state.damage();
+    why.Update(absl::NotFoundError(absl::StrCat("held message ", entry.held, " is gone")));
+    context.Post([why = std::move(why), done = std::move(done)]() mutable { std::move(done)(why); });
     return;
   }
   context.log->Read(held->body, held->body_bytes, [queue, entry, done = std::move(done)](absl::StatusOr<common::SharedBytes> body) mutable {

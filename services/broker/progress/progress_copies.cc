@@ -96,7 +96,8 @@ void ProgressCopies::CopyAfter(absl::Duration pause) {
 
 void ProgressCopies::CopyNext() {
   // While the service is away, the flusher writes to the log, and its copies build on each other.
-  if (flusher_.away()) return CopyAfter(kCopyAgain);
+  // With a damaged index it writes nothing, because the progress may be wrong.
+  if (flusher_.away() || !context_.state.damage().ok()) return CopyAfter(kCopyAgain);
   std::vector<std::string> copies;
   std::vector<std::pair<uint64_t, size_t>> taken;
   for (size_t bytes = 0; !left_.empty() && copies.size() < kMaxCopiesInRecord && bytes < kMaxBytesOfCopies;

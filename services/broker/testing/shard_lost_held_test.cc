@@ -87,5 +87,36 @@ TEST_F(LostHeldMessageTest, ALineOfTimersThatEndsBeforeItsCountIsDamage) {
   ExpectBothAfterRebuild("has 1 of 2 delayed messages");
 }
 
+// Method: the receive itself meets the damage, before the shard looks at it.
+TEST_F(LostHeldMessageTest, AReleasedOneWhoseRowCannotBeReadIsNotSkipped) {
+  world.scheduler.RunFor(absl::Hours(1));
+  world.Stop();
+  world.Start();
+  index::KvBatch spoil;
+  for (const auto row = world.kv->Scan("wi", "wj"); row->Valid(); row->Next()) spoil.Put(row->key(), "?");
+  world.kv->Write(spoil);
+
+  EXPECT_THAT(world.Drain("later", "g"), testing::IsEmpty());
+  world.scheduler.RunFor(world.options.progress_flush_interval);
+
+  EXPECT_EQ(world.counts.lost, 0U);
+  ExpectBothAfterRebuild("held message");
+}
+
+TEST_F(LostHeldMessageTest, AfterDamageNothingIsDeliveredAndNoProgressIsStored) {
+  world.scheduler.RunFor(absl::Hours(1));
+  world.Stop();
+  world.Start();
+  const auto first = world.Receive("later", "g", {.max_messages = 1});
+  ASSERT_THAT(first.value(), testing::SizeIs(1));
+
+  world.kv->ReportDamage(absl::DataLossError("a block's checksum is wrong"));
+
+  world.Ack("later", "g", first->front().receipt_handle).IgnoreError();
+  EXPECT_THAT(world.Drain("later", "g"), testing::IsEmpty());
+  world.scheduler.RunFor(world.options.progress_flush_interval);
+  ExpectBothAfterRebuild("a block's checksum is wrong");
+}
+
 }  // namespace
 }  // namespace fulmar::broker
