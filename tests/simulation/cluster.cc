@@ -349,6 +349,8 @@ void Cluster::CalmForAMoment() {
   RestartFaulted();
   AwaitCalm("a leader serves", absl::Seconds(60), [this] { return Leader() != nullptr; });
   Run(absl::Seconds(3));
+  // That leader may have been about to step down for what was mended, and the next one has the progress only when it serves.
+  AwaitCalm("a leader still serves", absl::Seconds(60), [this] { return Leader() != nullptr; });
 }
 
 // The offset service returns as it was when the storm began or with nothing, or it is restored once or twice. It gets everything back from leaders that live on;
