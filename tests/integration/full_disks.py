@@ -129,6 +129,16 @@ def _(context):
     until(lambda: server.run_ctl("send", "t", "after").returncode == 0, 30, "sends go on by themselves")
 
 
+@case("a server starts on a disk that has just the space that RocksDB would reserve for a manifest", gate=True)
+def _(context):
+    server = on_small_disk(context, role="offset").start()
+    server.stop(signal.SIGKILL)
+
+    server.disk.leave(4 << 20)
+
+    server.start()
+
+
 @case("watermarks: a disk that fills up is warned of, then sends are refused, and consumers go on")
 def _(context):
     marks = ["--broker.disk.warn_bytes=20MiB", "--broker.disk.refuse_bytes=10MiB"]

@@ -24,15 +24,23 @@ class FullDiskFiles : public rocksdb::FileSystemWrapper {
                                     rocksdb::IODebugContext* debug) override {
     std::unique_ptr<rocksdb::FSWritableFile> file;
     rocksdb::IOStatus status = target()->NewWritableFile(path, options, &file, debug);
-    if (status.ok()) *result = std::make_unique<LimitedFile>(*this, std::move(file));
+    if (status.ok()) *result = std::make_unique<LimitedFile>(*this, std::move(file), path);
+    return status;
+  }
+
+  rocksdb::IOStatus ReopenWritableFile(const std::string& path, const rocksdb::FileOptions& options,
+                                       std::unique_ptr<rocksdb::FSWritableFile>* result,
+                                       rocksdb::IODebugContext* debug) override {
+    std::unique_ptr<rocksdb::FSWritableFile> file;
+    rocksdb::IOStatus status = target()->ReopenWritableFile(path, options, &file, debug);
+    if (status.ok()) *result = std::make_unique<LimitedFile>(*this, std::move(file), path);
     return status;
   }
 
   rocksdb::IOStatus DeleteFile(const std::string& path, const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
-    uint64_t size = 0;
-    target()->GetFileSize(path, options, &size, debug).PermitUncheckedError();
+    const uint64_t size = SizeOf(path);
     rocksdb::IOStatus status = target()->DeleteFile(path, options, debug);
-    if (status.ok() && full) room += size;
+    if (status.ok()) Free(size);
     absl::MutexLock lock(&mutex_);
     if (status.ok() && path.find(".sst") != std::string::npos) deleted_tables_.push_back(size);
     return status;
@@ -52,6 +60,7 @@ class FullDiskFiles : public rocksdb::FileSystemWrapper {
 
   std::atomic<bool> full = false;
   std::atomic<uint64_t> room = 0;  // bytes that are left
+  std::atomic<int> snatched = 0;  // so many times, somebody else takes the space that has just become free
   std::atomic<bool> broken = false;  // no sync succeeds
   std::atomic<int> refused = 0;
   std::atomic<int> late = 0;  // so many syncs find no space, as on file systems that look for it late; what they were for is lost
@@ -59,10 +68,23 @@ class FullDiskFiles : public rocksdb::FileSystemWrapper {
   std::atomic<uint64_t> most_unsynced = 0;  // bytes of a file that waited for a sync of either kind
 
  private:
+  uint64_t SizeOf(const std::string& path) {
+    uint64_t size = 0;
+    target()->GetFileSize(path, rocksdb::IOOptions(), &size, nullptr).PermitUncheckedError();
+    return size;
+  }
+  void Free(uint64_t bytes) {
+    if (full && !(snatched > 0 && snatched-- > 0)) room += bytes;
+  }
+
   class LimitedFile : public rocksdb::FSWritableFileOwnerWrapper {
    public:
-    LimitedFile(FullDiskFiles& disk, std::unique_ptr<rocksdb::FSWritableFile> file)
-        : FSWritableFileOwnerWrapper(std::move(file)), disk_(disk) {}
+    LimitedFile(FullDiskFiles& disk, std::unique_ptr<rocksdb::FSWritableFile> file, std::string path)
+        : FSWritableFileOwnerWrapper(std::move(file)), disk_(disk), path_(std::move(path)) {}
+    rocksdb::IOStatus Truncate(uint64_t size, const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
+      if (const uint64_t before = disk_.SizeOf(path_); before > size) disk_.Free(before - size);
+      return FSWritableFileOwnerWrapper::Truncate(size, options, debug);
+    }
     using FSWritableFileOwnerWrapper::PositionedAppend;
     rocksdb::IOStatus PositionedAppend(const rocksdb::Slice& data, uint64_t offset, const rocksdb::IOOptions& options,
                                        rocksdb::IODebugContext* debug) override {
@@ -106,6 +128,7 @@ class FullDiskFiles : public rocksdb::FileSystemWrapper {
 
    private:
     FullDiskFiles& disk_;
+    const std::string path_;
     bool lost_ = false;
     uint64_t synced_ = 0;
   };

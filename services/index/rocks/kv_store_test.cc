@@ -436,6 +436,28 @@ TEST_F(RocksKvTest, AStoreOpensOnAFullDiskAgainAndAgain) {
   }
 }
 
+// The other index of the process may have a compaction that waits for space, and so may another process.
+TEST_F(RocksKvTest, AStoreOpensOnAFullDiskAlthoughOthersTakeWhatItFrees) {
+  Open();
+  kv_.reset();
+  disk_->full = true;
+  disk_->snatched = 10;
+
+  Open();
+
+  EXPECT_EQ(disk_->snatched, 0);
+}
+
+TEST_F(RocksKvTest, TheReserveIsWholeAgainAfterAStartWithSpace) {
+  const std::string reserve = absl::StrCat(dir_.path(), "/deep/index.reserve");
+  Open();
+  std::filesystem::resize_file(reserve, 1000);
+
+  Open();
+
+  EXPECT_EQ(std::filesystem::file_size(reserve), 1 << 20);
+}
+
 TEST_F(RocksKvTest, AStoreOnAFullDiskWithoutAReserveDoesNotOpenAndSaysWhy) {
   Open();
   kv_.reset();

@@ -114,14 +114,16 @@ bool SaysDiskFull(const rocksdb::Status& status) {
   return status.IsNoSpace() || (status.IsIOError() && absl::StrContains(status.ToString(), "quota exceeded"));
 }
 
-void PatientFiles::BeginOpening() {
+void PatientFiles::BeginOpening(absl::AnyInvocable<bool()> make_room) {
   absl::MutexLock lock(&mutex_);
+  make_room_ = std::move(make_room);
   opener_ = ThisThread();
 }
 
 void PatientFiles::EndOpening() {
   absl::MutexLock lock(&mutex_);
   opener_ = std::nullopt;
+  make_room_ = nullptr;
 }
 
 void PatientFiles::Stop() {
@@ -155,6 +157,7 @@ rocksdb::IOStatus PatientFiles::Insist(absl::FunctionRef<rocksdb::IOStatus()> at
   while (true) {
     rocksdb::IOStatus status = attempt();
     absl::MutexLock lock(&mutex_);
+    if (SaysDiskFull(status) && opener_ == ThisThread() && make_room_()) continue;
     // The opener would have to wait for others before it could fail itself.
     if (MayPass(status) && opener_ == ThisThread()) stopped_ = true;
     if (!MayPass(status) || stopped_) {

@@ -32,7 +32,8 @@ class PatientFiles : public rocksdb::FileSystemWrapper {
   const char* Name() const override { return "fulmar.PatientFiles"; }
 
   // The calling thread opens the database until EndOpening: it is not made to wait; once it was refused, nobody is.
-  void BeginOpening();
+  // On a full disk, it first repeats the attempt for as long as `make_room` returns true.
+  void BeginOpening(absl::AnyInvocable<bool()> make_room);
   void EndOpening();
   // From now on nobody waits; who does so fails.
   void Stop();
@@ -54,6 +55,7 @@ class PatientFiles : public rocksdb::FileSystemWrapper {
   OnWait on_wait_ ABSL_GUARDED_BY(mutex_);
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<uint64_t> opener_ ABSL_GUARDED_BY(mutex_);
+  absl::AnyInvocable<bool()> make_room_ ABSL_GUARDED_BY(mutex_);
   int waiting_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

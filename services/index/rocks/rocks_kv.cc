@@ -255,8 +255,8 @@ absl::Status RocksKv::State::Open(const RocksKvOptions& options) {
   // A process has two indexes at most, the broker's and the offset service's: one that waits for its disk must not hold up the other.
   for (rocksdb::Env::Priority priority : {rocksdb::Env::HIGH, rocksdb::Env::LOW}) env_->IncBackgroundThreadsIfNeeded(2, priority);
   RocksReserve reserve(*import_options_.env, options.dir);
-  if (absl::Status status = reserve.Release(); !status.ok()) return status;
-  files_->BeginOpening();
+  FULMAR_RETURN_IF_ERROR(reserve.CheckIsEnough());
+  files_->BeginOpening([&reserve] { return reserve.GiveUpPiece(); });
 #if ROCKSDB_MAJOR >= 10
   const rocksdb::Status status = rocksdb::DB::Open(rocks, options.dir, &db_);
 #else

@@ -137,6 +137,9 @@ rocksdb::Options MakeRocksOptions(const RocksKvOptions& options) {
   // What PatientFiles lets through is not to be tried again: after a failed sync nobody knows what a file holds.
   rocks.max_bgerror_resume_count = 0;
 
+  // RocksDB would reserve 4 MiB for each manifest. Where that is all that the disk has left, the next file finds no space.
+  rocks.allow_fallocate = false;
+
   rocks.max_open_files = options.max_open_files;
   rocks.max_background_jobs = 2;
   rocks.listeners.push_back(std::make_shared<PoliteCompactions>());

@@ -1,6 +1,7 @@
 #ifndef FULMAR_INDEX_ROCKS_RESERVE_H_
 #define FULMAR_INDEX_ROCKS_RESERVE_H_
 
+#include <cstdint>
 #include <string>
 
 #include "absl/status/status.h"
@@ -15,13 +16,17 @@ class RocksReserve {
  public:
   RocksReserve(rocksdb::Env& env, const std::string& database) : env_(env), path_(database + ".reserve") {}
 
-  // Before the database is opened: gives the space back if it is needed. ResourceExhausted: there is too little even
-  // so.
-  absl::Status Release();
-  // Afterwards: keeps as much as the disk still has, up to the usual size.
+  // Is asked before the database is opened. ResourceExhausted: the disk has too little space even with the reserve.
+  absl::Status CheckIsEnough();
+  // Is called for a write that has found no space, right before it is repeated. Others wait for space too, such as a
+  // compaction or another process, so they must never find more than a piece. False: nothing is left.
+  bool GiveUpPiece();
+  // Fills the reserve up again, as far as the disk has space.
   void Keep();
 
  private:
+  uint64_t Size();
+
   rocksdb::Env& env_;
   const std::string path_;
 };
