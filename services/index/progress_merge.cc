@@ -130,39 +130,28 @@ SlicedWork MergeLines(const CopiesInChain& chain, FlightsByOffset& flights, Queu
   while (!lines.empty()) co_yield FreeSome(lines) / 16;
 }
 
-// `merged` gets everything but the offsets.
-void TakeNotes(const CopiesInChain& chain, QueueProgress& merged) {
-  const QueueProgress& last = *chain.back();
-  merged = {.group = last.group,
-            .topic_id = last.topic_id,
-            .queue = last.queue,
-            .cursor = last.cursor,
-            .ordered = last.ordered,
-            .had_consumer = last.had_consumer,
-            .deleted = last.deleted,
-            .sequence = last.sequence,
-            .instance = last.instance,
-            .seen = last.seen,
-            .standing = last.standing,
-            .counts = last.counts,
-            .generation = last.generation,
-            .start = last.start,
-            .skipped = last.skipped,
-            .group_id = last.group_id,
-            .without_session = last.without_session};
+// Returns a whole copy without offsets. Every change repeats all the other fields, so the last one has their values.
+QueueProgress NotesOf(const CopiesInChain& chain) {
+  QueueProgress merged = *chain.back();
+  merged.acked.clear();
+  merged.in_flight.clear();
+  merged.open.clear();
+  merged.lines.clear();
+  merged.changes_since = 0;
+  merged.part = Part::kNone;
   // Earlier versions wrote the members only in whole copies.
   const auto names_members = std::find_if(chain.rbegin(), chain.rend() - 1, [](const QueueProgress* copy) {
     return copy->part != Part::kNone || !copy->members.empty();
   });
   merged.members = (*names_members)->members;
+  return merged;
 }
 
 // The first of the copies is a whole one, and becomes the result.
 SlicedWork PutInChanges(std::span<QueueProgress> copies) {
   const CopiesInChain chain = ChainFrom(copies.front(), copies.subspan(1));
   if (chain.size() == 1) co_return;
-  QueueProgress merged;
-  TakeNotes(chain, merged);
+  QueueProgress merged = NotesOf(chain);
   FlightsByOffset flights;
   SlicedWork merge = merged.ordered ? MergeLines(chain, flights, merged) : MergeOffsets(chain, flights, merged);
   while (!merge.Resume()) co_yield 0;
