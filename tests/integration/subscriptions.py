@@ -316,7 +316,10 @@ def _(context):
     for command in ("get", "trace"):
         found = registry.run_ctl("message", command, ids["a"])
         same((found.returncode, "shard 'b' is not there now" in found.stderr), (0, True))
-    for command in (["subscription", "list", "--unread"], ["topic", "delete", "a"], ["group", "delete", "g"]):
+    unread = registry.run_ctl("--output", "json", "subscription", "list", "--unread")
+    same((unread.returncode, unread.stdout), (0, '["a"]\n'), "b may have readers that only its shard knows")
+    check("1 topic(s) of missing shards" in unread.stderr, unread)
+    for command in (["topic", "delete", "a"], ["group", "delete", "g"]):
         registry.ctl(*command)
 
 

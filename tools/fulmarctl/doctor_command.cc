@@ -221,7 +221,8 @@ void LookForReaders(Session& session, Findings& findings) {
   const auto topics = groups.ok() ? UnreadTopics(session) : groups.status();
   if (!topics.ok()) return findings.Add({Verdict::kDoubtful, absl::StrCat("cannot find out who reads the topics: ", topics.status().message())});
   for (const admin::v1::GroupFigures& group : *groups) LookAtMembers(group, findings);
-  std::vector<std::string> unread(topics->begin(), topics->end());
+  std::vector<std::string> unread(topics->topics.begin(), topics->topics.end());
+  if (unread.empty() && topics->unknown > 0) return findings.Add({Verdict::kDoubtful, "cannot find out who reads the topics of the missing shards"});
   if (unread.empty()) return findings.Add({Verdict::kGood, "every topic has a consumer group"});
   const size_t all = unread.size();
   unread.resize(std::min(all, kNamed));

@@ -5,18 +5,19 @@
 
 #include "absl/status/statusor.h"
 #include "fulmar/admin/v1/insight.grpc.pb.h"
+#include "services/common/base/status.h"
 #include "tools/fulmarctl/session.h"
 
 namespace fulmar::ctl {
 
 using InsightStub = admin::v1::InsightService::Stub;
 
-// Calls one method of InsightService, and warns of shards that are missing from its answer.
 template <class Request, class Response>
-absl::StatusOr<Response> CallInsight(Session& session,
-                                     grpc::Status (InsightStub::*method)(grpc::ClientContext*, const Request&,
-                                                                         Response*),
-                                     const Request& request) {
+using InsightMethod = grpc::Status (InsightStub::*)(grpc::ClientContext*, const Request&, Response*);
+
+// Calls one method of InsightService. The caller must deal with the shards that are missing from the answer.
+template <class Request, class Response>
+absl::StatusOr<Response> AskInsight(Session& session, InsightMethod<Request, Response> method, const Request& request) {
   Response response;
   InsightStub stub(session.channel());
   const auto context = session.NewContext();
@@ -25,6 +26,14 @@ absl::StatusOr<Response> CallInsight(Session& session,
     return absl::UnimplementedError("this needs a registry, broker or standalone server");
   }
   if (!status.ok()) return session.ToStatus(status, *context);
+  return response;
+}
+
+// Also warns of the missing shards.
+template <class Request, class Response>
+absl::StatusOr<Response> CallInsight(Session& session, InsightMethod<Request, Response> method,
+                                     const Request& request) {
+  FULMAR_ASSIGN_OR_RETURN(Response response, AskInsight(session, method, request));
   if constexpr (requires { response.missing(); }) {
     for (const auto& missing : response.missing())
       std::cerr << "warning: shard " << missing.shard() << " is missing: " << missing.why() << "\n";

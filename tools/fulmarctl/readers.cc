@@ -52,22 +52,6 @@ absl::StatusOr<int> GroupsOfOtherTeams(Session& session, const std::string& topi
   return answer.figures().groups() - answer.readings_size() - answer.untracked_groups_size();
 }
 
-// Unlike CallInsight(), it fails if a shard is missing.
-template <class Request, class Response>
-absl::StatusOr<Response> AskAllShards(Session& session,
-                                      grpc::Status (InsightStub::*method)(grpc::ClientContext*, const Request&,
-                                                                          Response*),
-                                      const Request& request) {
-  Response response;
-  InsightStub stub(session.channel());
-  const auto context = session.NewContext();
-  const grpc::Status status = (stub.*method)(context.get(), request, &response);
-  if (!status.ok()) return session.ToStatus(status, *context);
-  if (response.missing().empty()) return response;
-  const admin::v1::MissingShard& missing = response.missing(0);
-  return absl::UnavailableError(absl::StrCat("shard '", missing.shard(), "' does not answer: ", missing.why()));
-}
-
 // Asks for one group after the other, which is slow with thousands of them. But it needs only the shards that have
 // topics of these groups.
 absl::StatusOr<std::set<std::string>> AskEachGroupWhetherItReads(Session& session, const std::string& topic) {
@@ -89,11 +73,11 @@ absl::StatusOr<std::set<std::string>> AskEachGroupWhetherItReads(Session& sessio
 absl::StatusOr<std::set<std::string>> PresentReadersOf(Session& session, const std::string& topic) {
   admin::v1::ExplainRequest request;
   request.set_name(topic);
-  const auto explained = AskAllShards(session, &InsightStub::ExplainTopic, request);
+  const auto explained = AskInsight(session, &InsightStub::ExplainTopic, request);
   if (absl::IsNotFound(explained.status())) return std::set<std::string>();
   // The shards do not list the readers of Fulmar's own topics in full, and name at most so many of another one.
   constexpr int kMostNamed = 1000;
-  if (!explained.ok() || topic.starts_with('%') ||
+  if (!explained.ok() || !explained->missing().empty() || topic.starts_with('%') ||
       explained->readings_size() + explained->untracked_groups_size() >= kMostNamed)
     return AskEachGroupWhetherItReads(session, topic);
   std::set<std::string> names(explained->untracked_groups().begin(), explained->untracked_groups().end());
@@ -109,10 +93,7 @@ absl::StatusOr<admin::v1::ListSubscriptionsResponse> SubscriptionsIfStored(Sessi
 
 // Gives each page of a ranking by name to `take`. A missing shard only adds a warning.
 template <class Response, class Take>
-absl::Status ReadRanking(Session& session,
-                         grpc::Status (InsightStub::*method)(grpc::ClientContext*, const admin::v1::RankRequest&,
-                                                             Response*),
-                         Take take) {
+absl::Status ReadRanking(Session& session, InsightMethod<admin::v1::RankRequest, Response> method, Take take) {
   constexpr uint32_t kPageRows = 1000;
   admin::v1::RankRequest request;
   request.set_max(kPageRows);
@@ -148,24 +129,32 @@ absl::StatusOr<std::set<std::string>> GroupsThatRead(Session& session, const std
   return names;
 }
 
-absl::StatusOr<std::set<std::string>> UnreadTopics(Session& session) {
+absl::StatusOr<Unread> UnreadTopics(Session& session) {
   FULMAR_ASSIGN_OR_RETURN(const auto topics,
                           CallAdmin(session, &AdminService::Stub::ListTopics, admin::v1::ListTopicsRequest()));
-  std::set<std::string> unread;
+  Unread unread;
   for (const admin::v1::Topic& topic : topics.topics()) {
-    if (!topic.name().starts_with('%')) unread.insert(topic.name());
+    if (!topic.name().starts_with('%')) unread.topics.insert(topic.name());
   }
   FULMAR_ASSIGN_OR_RETURN(const auto stored, SubscriptionsIfStored(session, /*topic=*/""));
-  for (const admin::v1::Subscription& subscription : stored.subscriptions()) unread.erase(subscription.topic());
-  if (unread.empty()) return unread;
+  for (const admin::v1::Subscription& subscription : stored.subscriptions()) unread.topics.erase(subscription.topic());
+  if (unread.topics.empty()) return unread;
   // The shards also count the groups of other teams, and classic members in the mode BROADCASTING, which have no
   // subscription.
-  const auto drop_read = [&unread](const admin::v1::RankTopicsResponse& page) {
+  std::set<std::string> missing;
+  const auto drop_read = [&](const admin::v1::RankTopicsResponse& page) {
+    for (const admin::v1::MissingShard& shard : page.missing()) missing.insert(shard.shard());
     for (const admin::v1::TopicFigures& topic : page.topics()) {
-      if (topic.groups() > 0) unread.erase(topic.name());
+      if (topic.groups() > 0) unread.topics.erase(topic.name());
     }
   };
   FULMAR_RETURN_IF_ERROR(ReadRanking(session, &InsightStub::RankTopics, drop_read));
+  const auto is_missing = [&missing](const std::string& shard) { return missing.contains(shard); };
+  for (const admin::v1::Topic& topic : topics.topics()) {
+    if (std::ranges::any_of(topic.shards(), is_missing) || std::ranges::any_of(topic.closed_shards(), is_missing) ||
+        (topic.shards().empty() && !missing.empty()))
+      unread.unknown += unread.topics.erase(topic.name());
+  }
   return unread;
 }
 

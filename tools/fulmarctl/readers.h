@@ -1,6 +1,7 @@
 #ifndef FULMAR_TOOLS_FULMARCTL_READERS_H_
 #define FULMAR_TOOLS_FULMARCTL_READERS_H_
 
+#include <cstddef>
 #include <map>
 #include <set>
 #include <string>
@@ -25,8 +26,12 @@ struct Reader {
 absl::StatusOr<Reader> ReaderOf(Session& session, const std::string& group);
 // The groups that subscribe to the topic or read it.
 absl::StatusOr<std::set<std::string>> GroupsThatRead(Session& session, const std::string& topic);
+struct Unread {
+  std::set<std::string> topics;
+  size_t unknown = 0;  // So many others have no known reader, but a shard that is missing.
+};
 // The topics that no group of any team reads, without those of retries and dead letters.
-absl::StatusOr<std::set<std::string>> UnreadTopics(Session& session);
+absl::StatusOr<Unread> UnreadTopics(Session& session);
 // With thousands of groups, they are up to five seconds old.
 absl::StatusOr<std::vector<admin::v1::GroupFigures>> FiguresOfAllGroups(Session& session);
 

@@ -191,10 +191,11 @@ absl::Status UndeleteSubscription(Session& session, const SubscriptionArguments&
 }
 
 absl::Status ListUnread(Session& session, bool json) {
-  FULMAR_ASSIGN_OR_RETURN(const std::set<std::string> unread, UnreadTopics(session));
+  FULMAR_ASSIGN_OR_RETURN(const Unread unread, UnreadTopics(session));
+  if (unread.unknown > 0) std::cerr << "warning: " << unread.unknown << " topic(s) of missing shards are left out\n";
   std::vector<std::vector<std::string>> rows;
-  for (const std::string& name : unread) rows.push_back({name});
-  std::cout << (json ? ordered_json(unread).dump() + "\n" : Table({"TOPIC THAT NOBODY READS"}, rows));
+  for (const std::string& name : unread.topics) rows.push_back({name});
+  std::cout << (json ? ordered_json(unread.topics).dump() + "\n" : Table({"TOPIC THAT NOBODY READS"}, rows));
   return absl::OkStatus();
 }
 
