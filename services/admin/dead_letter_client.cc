@@ -11,6 +11,7 @@
 #include "services/admin/admin_remote_client.h"
 #include "services/admin/dead_letter_convert.h"
 #include "services/admin/dead_letter_run_convert.h"
+#include "services/broker/api/redrive_group.h"
 
 namespace fulmar::admin {
 
@@ -29,7 +30,6 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
  private:
   using Forwarded = admin::v1::ForwardRetryResponse;
   static constexpr absl::Duration kTimeout = absl::Seconds(60);
-  static constexpr size_t kRunLetters = 500;
   static constexpr size_t kRunBytes = 1 << 20;  // unless the run has only one letter
 
   // One whose topic is on another shard.
@@ -154,7 +154,7 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
       for (size_t at = first; at < next_; ++at) Note(*letters_[at].result);
       // After a refusal, they go singly, and the runs then double again.
       const bool took_all = stored.ok() && stored->more_done() >= more;
-      run_letters_ = took_all ? std::min(2 * run_letters_, kRunLetters) : 1;
+      run_letters_ = took_all ? std::min(2 * run_letters_, broker::kLettersOfRun) : 1;
       if (how_.is_redrive ? broker::RefusesOnlyThisLetter(failure_) : absl::IsFailedPrecondition(failure_))
         failure_ = absl::OkStatus();
       stored.ok() ? MarkFrom(first) : ForwardNext();
@@ -199,7 +199,7 @@ class RemoteAdminView::RetryBatch : public std::enable_shared_from_this<RetryBat
   Response response_;
   std::vector<Letter> letters_;
   size_t next_ = 0;  // of these
-  size_t run_letters_ = kRunLetters;
+  size_t run_letters_ = broker::kLettersOfRun;
   absl::Status failure_;
 };
 

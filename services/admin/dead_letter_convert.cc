@@ -15,17 +15,15 @@
 namespace fulmar::admin {
 namespace {
 
-constexpr int32_t kMaxLetters = 1000;
-
 bool IsPlace(const broker::LetterPlace& place) {
   return place.queue >= 0 && place.offset >= 0 && place.offset < INT64_MAX;
 }
 
 absl::StatusOr<std::vector<broker::LetterPlace>> PlacesOn(std::string_view shard,
                                                           const admin::v1::RetryDeadLettersRequest& request) {
-  if (request.only_size() > kMaxLetters) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("`only` names ", request.only_size(), " dead letters, expected at most ", kMaxLetters));
+  if (request.only_size() > broker::kMostLettersOfBatch) {
+    return absl::InvalidArgumentError(absl::StrCat("`only` names ", request.only_size(),
+                                                   " dead letters, expected at most ", broker::kMostLettersOfBatch));
   }
   std::vector<broker::LetterPlace> places;
   for (const admin::v1::DeadLetterPlace& named : request.only()) {
@@ -75,9 +73,9 @@ absl::StatusOr<RetryPage> ParseRetryPage(std::string_view text) {
 
 absl::StatusOr<broker::RetryLettersCommand> RetryFrom(const admin::v1::RetryDeadLettersRequest& request,
                                                       std::string_view shard) {
-  if (request.max_messages() < 0 || request.max_messages() > kMaxLetters) {
+  if (request.max_messages() < 0 || request.max_messages() > broker::kMostLettersOfBatch) {
     return absl::InvalidArgumentError(
-        absl::StrCat("max_messages of ", request.max_messages(), ", expected 1 to ", kMaxLetters));
+        absl::StrCat("max_messages of ", request.max_messages(), ", expected 1 to ", broker::kMostLettersOfBatch));
   }
   if (request.max_redrives() < 0)
     return absl::InvalidArgumentError(absl::StrCat("max_redrives of ", request.max_redrives(), " is negative"));

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "services/broker/api/redrive_group.h"
 #include "services/common/system/progress_lines.h"
 #include "tools/fulmarctl/commands.h"
 #include "tools/fulmarctl/lookup_commands.h"
@@ -24,7 +25,6 @@ namespace {
 using admin::v1::AdminService;
 using nlohmann::ordered_json;
 
-constexpr int kPage = 1000;  // the most that a server takes for a list or a batch
 constexpr int kSmallBatch = 200;
 constexpr absl::Duration kColdReads = absl::Seconds(60);  // such a batch may read from object storage
 
@@ -131,7 +131,7 @@ absl::Status List(Session& session, const Selection& selection, Listing how) {
   admin::v1::SearchMessagesRequest search;
   admin::v1::FindMessagesRequest& request = *search.mutable_find();
   request.set_topic(absl::StrCat("%DLQ%", session.WholeName(selection.group)));
-  request.set_max_messages(kPage);
+  request.set_max_messages(kPageMessages);
   if (how != Listing::kWhole) request.set_body_bytes(0);
   std::vector<std::vector<std::string>> rows;
   int listed = 0;
@@ -199,7 +199,7 @@ absl::Status Dismiss(Session& session, const RedriveArguments& arguments, bool j
   common::ProgressLines progress("dlq dismiss");
   absl::Status status;
   do {
-    request.set_max_messages(std::min(kPage, arguments.max - dismissed));
+    request.set_max_messages(std::min(broker::kMostLettersOfBatch, arguments.max - dismissed));
     admin::v1::DismissDeadLettersResponse batch;
     const auto context = session.NewContext(session.options().timeout_given ? absl::ZeroDuration() : kColdReads);
     status = session.ToStatus(session.admin().DismissDeadLetters(context.get(), request, &batch), *context);
@@ -282,7 +282,7 @@ class SendAgain {
     request_.set_page(batch.next_page());
     ends_run_ = batch.ends_run();
     // A registry looks at a whole batch on each shard, also if the order of message groups lets it take only a few.
-    batch_size_ = std::clamp(2 * batch.results_size(), kSmallBatch, kPage);
+    batch_size_ = std::clamp(2 * batch.results_size(), kSmallBatch, broker::kMostLettersOfBatch);
     std::cout << std::flush;
     progress_.Count(sent_, WordForSent());
     return absl::OkStatus();
@@ -351,7 +351,7 @@ class SendAgain {
   admin::v1::RetryDeadLettersRequest request_;
   std::set<std::string> warned_of_;  // topics
   common::ProgressLines progress_{is_redrive_ ? "dlq redrive" : "dlq retry"};
-  int batch_size_ = kPage;
+  int batch_size_ = broker::kMostLettersOfBatch;
   absl::Time next_ = absl::Now();
   int sent_ = 0, held_back_ = 0, refused_ = 0;
   bool ends_run_ = false;

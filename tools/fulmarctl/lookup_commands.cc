@@ -27,7 +27,6 @@ using admin::v1::FindMessagesRequest;
 using admin::v1::StoredMessage;
 using nlohmann::ordered_json;
 
-constexpr int kPageMessages = 1000;  // what the server gives at once
 constexpr size_t kPreviewColumns = 40;
 
 struct GetArguments {

@@ -10,6 +10,8 @@
 
 namespace fulmar::ctl {
 
+inline constexpr int kPageMessages = 1000;  // what the server gives at once
+
 // Reads the pages of one list of stored messages, from the shards that answer. Borrows the session.
 class MessagePages {
  public:

@@ -162,8 +162,7 @@ void Count(const admin::v1::RetriedDeadLetter& result, bool is_delayed, MergeCou
 
 absl::Status SendAll(Session& session, admin::v1::RetryDeadLettersRequest request, MergeCounts& counts) {
   constexpr absl::Duration kColdReads = absl::Seconds(60);
-  constexpr int kBatch = 1000;
-  request.set_max_messages(kBatch);
+  request.set_max_messages(broker::kMostLettersOfBatch);
   common::ProgressLines progress("topic merge");
   do {
     admin::v1::RetryDeadLettersResponse batch;

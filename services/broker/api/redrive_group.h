@@ -1,6 +1,8 @@
 #ifndef FULMAR_BROKER_API_REDRIVE_GROUP_H_
 #define FULMAR_BROKER_API_REDRIVE_GROUP_H_
 
+#include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -17,6 +19,11 @@ inline std::string RedriveGroupOf(std::string_view name_space) {
 inline bool IsRedriveGroup(std::string_view name) {
   return name == "FULMAR_REDRIVE" || name.ends_with("%FULMAR_REDRIVE");
 }
+
+// One call of these commands handles a batch. Its letters are stored in runs, each in a step of one or two
+// milliseconds.
+inline constexpr int32_t kMostLettersOfBatch = 1000;
+inline constexpr size_t kLettersOfRun = 500;
 
 }  // namespace fulmar::broker
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/api/redrive_group.h"
 #include "services/broker/api/stream_calls.h"
 #include "services/broker/delivery/topic_moves.h"
 #include "services/broker/retention/capacity.h"
@@ -21,8 +22,6 @@ namespace fulmar::broker {
 namespace {
 
 using LetterOutcome = RetriedLetter::Outcome;
-
-constexpr size_t kLettersOfRun = 500;  // They take one step of one or two milliseconds.
 
 // A lack of room passes, so the letters of a message group must not go on after it.
 absl::Status WasStored(const std::string& topic, bool has_group, const absl::StatusOr<std::vector<SendOutcome>>& sent) {
