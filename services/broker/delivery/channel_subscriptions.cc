@@ -457,7 +457,7 @@ bool ChannelSubscriptions::LoadSome(Subscription& place) {
 }
 
 bool ChannelSubscriptions::Work(Subscription& place) {
-  if (!context_.state.damage().ok()) return false;
+  if (context_.IsIndexDamaged()) return false;
   ChannelReaders& readers = *place.channels();
   bool has_more = readers.loads_from && LoadSome(place) && readers.loads_from;
   const common::SliceBudget budget;

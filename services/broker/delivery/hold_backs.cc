@@ -21,7 +21,7 @@ HoldBacks::Verdict HoldBacks::Why(const Call& call) const {
   const bool is_receive = call.kind == Kind::kReceive;
   if (call.group.suspended) return {HoldBack::kSuspended};
   // A message group may have lost its waiting messages, which later ones would overtake until the shard steps down.
-  if (!context_.state.damage().ok()) return {HoldBack::kUnreadable, kLookAgainMs};
+  if (context_.IsIndexDamaged()) return {HoldBack::kUnreadable, kLookAgainMs};
   // A member that reads by offset can go back.
   if ((is_receive || call.kind == Kind::kReport) && place->start_wait.is_waiting()) return {HoldBack::kStart};
   const auto reader = is_receive ? TopicMoves::Reader::kReceiver : TopicMoves::Reader::kListenerInOrder;

@@ -97,7 +97,7 @@ void ProgressCopies::CopyAfter(absl::Duration pause) {
 void ProgressCopies::CopyNext() {
   // While the service is away, the flusher writes to the log, and its copies build on each other.
   // With a damaged index it writes nothing, because the progress may be wrong.
-  if (flusher_.away() || !context_.state.damage().ok()) return CopyAfter(kCopyAgain);
+  if (flusher_.away() || context_.IsIndexDamaged()) return CopyAfter(kCopyAgain);
   std::vector<std::string> copies;
   std::vector<std::pair<uint64_t, size_t>> taken;
   for (size_t bytes = 0; !left_.empty() && copies.size() < kMaxCopiesInRecord && bytes < kMaxBytesOfCopies;

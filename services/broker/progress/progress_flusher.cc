@@ -24,10 +24,6 @@ constexpr size_t kMaxPieceBytes = 1 << 20;
 constexpr size_t kMaxRoundOfLacking = 2048;
 constexpr int64_t kSeenAheadOfWritesMs = 30'000;
 
-// Rules take a row that cannot be read for one that is gone, so progress may have passed messages since the damage.
-// The shard steps down within a second, which answers all who wait.
-bool MayBeWrong(const ShardContext& context) { return !context.state.damage().ok(); }
-
 void CheckBalance(ShardContext& context, SubscribedQueue& queue) {
   const int64_t messages = queue.progress.BookUnexplained();
   if (messages == 0) return;
@@ -334,7 +330,7 @@ ProgressFlusher::Piece ProgressFlusher::TakePiece(Round& round, Sink sink) {
 }
 
 void ProgressFlusher::WriteToService() {
-  if (MayBeWrong(context_)) return;
+  if (context_.IsIndexDamaged()) return;
   if (logs_parts_ && !away_) return;  // The end of the round into the log arms the next.
   if (round_.empty()) {
     round_.deleted = background_.TakeDeletions();
@@ -537,7 +533,7 @@ void ProgressFlusher::WriteAgain() {
 
 // A piece at a time, so that the shard is not held for long.
 void ProgressFlusher::WriteNextToLog() {
-  if (MayBeWrong(context_)) return;
+  if (context_.IsIndexDamaged()) return;
   Piece piece = TakePiece(log_round_, Sink::kLog);
   for (const Written& written : piece.written) lacking_.insert(written.key);
   logging_ = !log_round_.empty();
