@@ -1203,6 +1203,73 @@ TEST_F(FollowerStepsTest, ALeaderThatHandsOverHasWrittenWhatItsGroupsLostToAFull
   EXPECT_EQ(in_balance(index::Outcome::kDropped), int64_t{200 * kGroups});
 }
 
+// The group "g" has one dead letter of the topic "plain", so everything that a further one needs is defined.
+class LettersAtHandoverTest : public FollowerStepsTest {
+ protected:
+  void SetUp() override {
+    FollowerStepsTest::SetUp();
+    world.definitions.groups["marks"] = {.name = "marks", .version = 49, .order = index::DeliveryOrder::kConcurrent};
+    ASSERT_EQ(world.Forward("plain", "g", HandleOf("first")), absl::OkStatus());
+  }
+
+  // Sends the message, and receives it.
+  std::string HandleOf(const std::string& body) {
+    EXPECT_TRUE(world.Send("plain", {body}).ok());
+    return world.Receive("plain", "g", {.invisible_duration = absl::Seconds(20)}).value().at(0).receipt_handle;
+  }
+
+  void Redrive(Done<RetriedLetters> done) {
+    RetryLettersCommand command;
+    command.letters = {.group = "g", .progress_group = "marks"};
+    command.redrive = {.to = "", .allowed_topics = {"plain"}};
+    world.shard->RetryDeadLetters(command, std::move(done));
+  }
+  std::vector<std::string> RedriveAndConsume() {
+    EXPECT_TRUE(world.Ask<RetriedLetters>([this](auto done) { Redrive(std::move(done)); }).ok());
+    return world.Drain("plain", "g");
+  }
+
+  // What `copy` gives to the log is not yet committed when the handover begins.
+  void HandOverDuring(const std::function<void()>& copy) {
+    std::vector<sim::SimExecutor*> of_followers;
+    for (auto& [id, replica] : replicas_) {
+      if (replica.owned != nullptr) of_followers.push_back(&replica.disk);
+    }
+    for (sim::SimExecutor* const disk : of_followers) disk->Pause();
+    copy();
+    world.scheduler.RunFor(absl::Milliseconds(50));
+    world.progress.write_takes = absl::Milliseconds(50);  // The next leader claims before a late write arrives.
+    ChangeLeader();
+    world.scheduler.RunFor(absl::Milliseconds(200));
+    for (sim::SimExecutor* const disk : of_followers) disk->Resume();
+    world.scheduler.RunFor(absl::Seconds(40));
+    ASSERT_TRUE(world.Status().serving);
+  }
+};
+
+TEST_F(LettersAtHandoverTest, AMessageOnItsWayIntoTheDeadLettersDoesNotComeAgain) {
+  const std::string handle = HandleOf("second");
+
+  HandOverDuring([&] {
+    world.shard->ForwardToDeadLetter(
+        {.client = {.client_id = "consumer"}, .topic = "plain", .group = "g", .receipt_handle = handle},
+        [](const absl::Status& moved) { EXPECT_EQ(moved, absl::OkStatus()); });
+  });
+
+  EXPECT_EQ(world.Drain("plain", "g"), std::vector<std::string>());
+  EXPECT_EQ(world.counts.dead_lettered, 2U);
+}
+
+TEST_F(LettersAtHandoverTest, ALetterOnItsWayToItsTopicIsSentOnce) {
+  ASSERT_EQ(RedriveAndConsume(), std::vector<std::string>{"first"});
+  ASSERT_EQ(world.Forward("plain", "g", HandleOf("second")), absl::OkStatus());
+
+  HandOverDuring([this] { Redrive([](const auto& /*batch*/) {}); });
+
+  EXPECT_EQ(world.Drain("plain", "g"), std::vector<std::string>{"second"});
+  EXPECT_EQ(RedriveAndConsume(), std::vector<std::string>());
+}
+
 TEST_F(FollowerStepsTest, AWaitingReceiveGetsNothingThatTheNextLeaderWouldNotKnowOf) {
   ASSERT_TRUE(world.Send("once", {"first"}).ok());
   world.progress.write_takes = absl::Milliseconds(500);
