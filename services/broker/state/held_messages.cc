@@ -22,7 +22,7 @@ constexpr std::string_view kCountsKey = "wn";
 constexpr size_t kDueBytes = 8 + 8;
 constexpr HeldDue kEndOfLine{INT64_MAX, INT64_MAX};
 constexpr size_t kPositionKeyBytes = 2 + 8;
-constexpr size_t kLongestStateBytes = 51;
+constexpr size_t kLongestStateBytes = 59;
 constexpr uint8_t kParkedState = 1, kByTopicState = 2, kLacksChoiceState = 4;
 // So many ends share a row at most, because retention forgets them in one slice.
 constexpr size_t kMostEndsOfRow = kLookUpsPerSlice;
@@ -127,8 +127,9 @@ std::string EncodeState(const HeldState& state) {
       writer.I64(state.body.value);
       writer.U32(state.body_bytes);
       writer.U32(state.tag_hash);
-      if (state.sender != 0 || state.user != 0) writer.U64(state.sender);
-      if (state.user != 0) writer.U64(state.user);
+      if (state.sender != 0 || state.user != 0 || state.key_hash != 0) writer.U64(state.sender);
+      if (state.user != 0 || state.key_hash != 0) writer.U64(state.user);
+      if (state.key_hash != 0) writer.U64(state.key_hash);
       break;
     case HeldStage::kReleased:
       writer.I64(state.end.value);
@@ -159,6 +160,7 @@ absl::StatusOr<HeldState> DecodeState(std::string_view bytes) {
       state.tag_hash = reader.U32();
       if (!reader.rest().empty()) state.sender = reader.U64();
       if (!reader.rest().empty()) state.user = reader.U64();
+      if (!reader.rest().empty()) state.key_hash = reader.U64();
       break;
     case HeldStage::kReleased:
       state.end.value = reader.I64();
@@ -363,6 +365,7 @@ void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const
   state.tag_hash = message.tag_hash;
   state.sender = message.sender;
   state.user = message.sending_user;
+  state.key_hash = message.key_hash;
   List(id, state, batch);
   const std::string body_row = EncodeBodyRow(id, message);
   batch.Put(BodyKey(position), body_row);

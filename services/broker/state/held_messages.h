@@ -48,6 +48,7 @@ struct HeldState {
   uint32_t tag_hash = 0;
   uint64_t sender = 0;      // ClientHash() of who sent a half message that waits; 0: not known
   uint64_t user = 0;        // MessageView::sending_user of a half message that waits
+  uint64_t key_hash = 0;    // MessageView::key_hash of one that waits
   LogPosition end;          // the record that ended it
   DropReason reason = DropReason::kRecalled;  // of a dropped one
   uint32_t lane() const { return by_topic ? topic_id : kSharedLane; }
