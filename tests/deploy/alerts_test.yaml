@@ -14,6 +14,7 @@ tests:
       - {series: 'fulmar_index_healthy{instance="a"}', values: '1x60'}
       - {series: 'fulmar_broker_group_lag_messages{instance="a",topic="t",group="g"}', values: '20000x60'}  # behind, but not more and more
       - {series: 'fulmar_broker_dead_letters_total{instance="a",topic="t",group="g"}', values: '7x60'}
+      - {series: 'fulmar_broker_group_waiting_dead_letters{instance="a",group="g"}', values: '7x58 0 0'}  # sent again
       - {series: 'fulmar_broker_parked_transactions{instance="a"}', values: '0x60'}
       - {series: 'fulmar_security_certificate_expiry_timestamp_seconds{instance="a"}', values: '2592000x60'}  # the tests begin at time 0
       - {series: 'fulmar_log_sync_duration_seconds_bucket{instance="a",log="shard-0",le="0.01"}', values: '0+100x60'}
@@ -70,7 +71,7 @@ tests:
       - {series: 'fulmar_broker_group_lag_is_guess{instance="a",topic="unread",group="new"}', values: '1x60'}
       - {series: 'fulmar_broker_dropped_unconsumed_total{instance="a",topic="t",group="g"}', values: '0x9 5x50'}
       - {series: 'fulmar_broker_unexplained_messages_total{instance="a"}', values: '0x9 1x50'}
-      - {series: 'fulmar_broker_dead_letters_total{instance="a",topic="t",group="g"}', values: '0x9 1x50'}
+      - {series: 'fulmar_broker_group_waiting_dead_letters{instance="a",group="g"}', values: '0x9 1x50'}
       - {series: 'fulmar_broker_sends_refused_total{instance="a"}', values: '0+60x60'}
       - {series: 'fulmar_log_sync_duration_seconds_bucket{instance="a",log="shard-0",le="0.1"}', values: '0x60'}
       - {series: 'fulmar_log_sync_duration_seconds_bucket{instance="a",log="shard-0",le="0.3"}', values: '0+100x60'}
@@ -145,7 +146,6 @@ tests:
       - {series: 'fulmar_broker_lost_by_retention_total{instance="a",topic="t",group="g"}', values: '_x30 20x90'}
       - {series: 'fulmar_broker_dropped_unconsumed_total{instance="a",topic="t",group="g"}', values: '_x30 15x90'}
       - {series: 'fulmar_broker_unexplained_messages_total{instance="a",topic="t",group="g"}', values: '_x30 1x90'}
-      - {series: 'fulmar_broker_dead_letters_total{instance="a",topic="t",group="g"}', values: '_x30 1x90'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 35m
@@ -153,10 +153,31 @@ tests:
           - {labels: '{alertname="FulmarMessagesLostByRetention"}', value: 1}
           - {labels: '{alertname="FulmarGroupLosesMessages"}', value: 1}
           - {labels: '{alertname="FulmarBalanceIsOff"}', value: 1}
-          - {labels: '{alertname="FulmarDeadLetters"}', value: 1}
       - expr: ALERTS
         eval_time: 100m
         exp_samples: []
+
+  - name: dead letters raise one alert for as long as they wait, also through changes of leader
+    interval: 1m
+    input_series:
+      - {series: 'fulmar_broker_group_waiting_dead_letters{job="shard-0",instance="a",group="g"}', values: '30x30 stale'}
+      - {series: 'fulmar_broker_group_waiting_dead_letters{job="shard-0",instance="b",group="g"}', values: '_x33 30x17 stale'}
+      - {series: 'fulmar_broker_group_waiting_dead_letters{job="shard-0",instance="c",group="g"}', values: '_x50 30x9 0x9'}
+      - {series: 'fulmar_broker_group_waiting_dead_letters{job="shard-1",instance="d",group="g"}', values: '8x59 0x9'}
+    alert_rule_test:
+      - &dead_letters_wait
+        eval_time: 25m
+        alertname: FulmarDeadLetters
+        exp_alerts:
+          - exp_labels: {severity: warning, group: g}
+            exp_annotations:
+              summary: "Group g could not process some messages: 38 dead letters wait"
+              description: >-
+                `fulmarctl dlq list GROUP` shows them. Once the cause is fixed, `fulmarctl dlq retry GROUP` gives them back to the group.
+                `fulmarctl dlq dismiss GROUP` gives them up.
+      - {<<: *dead_letters_wait, eval_time: 32m}  # no leader
+      - {<<: *dead_letters_wait, eval_time: 50m}  # two were scraped as leaders
+      - {eval_time: 60m, alertname: FulmarDeadLetters}
 
   - name: a backup of any replica counts for 26 hours
     interval: 5m

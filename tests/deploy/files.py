@@ -1,4 +1,5 @@
 """Judges the files that Fulmar is deployed with: Dockerfile, chart, alert rules, dashboards."""
+import json
 import re
 import subprocess
 import tempfile
@@ -139,6 +140,24 @@ def names_and_selectors_stay_what_they_were(_):
 def alerts_fire_when_they_should(_):
     command("promtool", "check", "rules", FILES / "alerts.yaml")
     command("promtool", "test", "rules", ROOT / "tests" / "deploy" / "alerts_test.yaml")
+
+
+@test
+def the_query_for_keda_counts_each_shard_once_through_changes_of_leader(_):
+    query = re.search(r"query: \|\n(.*?)\n *threshold:", (CHART / "README.md").read_text(), re.S)[1]
+    lags = {("shard-0", "a"): "40x4 stale", ("shard-0", "b"): "_x8 30x4 stale", ("shard-0", "c"): "_x12 30 0x4", ("shard-1", "d"): "2x20"}
+    # At minute 7, the first shard has no leader. At minute 12, two of its replicas were scraped as leaders.
+    wanted = {3: 42, 7: 42, 9: 32, 12: 32, 13: 2}
+    series = 'fulmar_broker_group_lag_messages{{job="{}",instance="{}",group="billing",topic="orders"}}'
+    case = {
+        "interval": "1m",
+        "input_series": [{"series": series.format(*replica), "values": values} for replica, values in lags.items()],
+        "promql_expr_test": [{"expr": query, "eval_time": f"{minute}m", "exp_samples": [{"labels": "{}", "value": lag}]} for minute, lag in wanted.items()],
+    }
+    with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+        json.dump({"tests": [case]}, file)
+        file.flush()
+        command("promtool", "test", "rules", file.name)
 
 
 @test

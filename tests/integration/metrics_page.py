@@ -9,6 +9,7 @@ from harness import ROOT, case, check, same, until
 WANTED = """fulmar_broker_messages_in_total fulmar_broker_bytes_in_total fulmar_broker_messages_out_total fulmar_broker_bytes_out_total
     fulmar_rpc_duration_seconds_bucket fulmar_rpc_requests_total fulmar_log_sync_duration_seconds_bucket fulmar_log_sync_batch_records_bucket
     fulmar_log_sync_batch_bytes_bucket fulmar_broker_parked_receives fulmar_broker_in_flight_messages fulmar_broker_group_lag_messages
+    fulmar_broker_group_oldest_message_age_seconds
     fulmar_ledger_entries fulmar_ledger_begins_total fulmar_ledger_completed_total fulmar_ledger_refused_total
     fulmar_log_disk_bytes fulmar_index_disk_bytes fulmar_index_memtable_bytes fulmar_broker_serving fulmar_log_fault fulmar_grpc_connections
     fulmar_loop_longest_step_seconds fulmar_loop_longest_step_cpu_seconds fulmar_loop_stalls_total
@@ -108,6 +109,9 @@ Each server shows these metrics in Prometheus' format at `http://HOST:9464/metri
 them matter, and what to do. Topics and groups have series of their own, up to `metrics.max_series`; all others are counted together as
 `other`. When a topic or group is deleted, its series disappear.
 
+Only a shard's leader shows the gauges of groups and topics. They come from stored data, so the next leader shows the same, while counters begin at 0.
+The [chart's query for KEDA](../helm/fulmar/README.md#scaling-consumers-by-their-backlog) shows how to bridge a change of leader.
+
 `tests/integration/run --write-docs` makes this page from the code, and a test compares them.
 
 | metric | type | labels | what |
@@ -131,7 +135,10 @@ def page_of_all():
             own = re.match(r"[^;]*?\{(\{.*?\})\}", rest.split('"fulmar_')[0], re.S)
             labels = ", ".join(re.findall(r'\{"(\w+)", ', own[1])) if own else ""
             series = re.search(r"visit\(series\.(\w+), $", text[:found.start()])
-            if series:
+            of_names = re.search(r'\(metrics, \{"(\w+)", $', text[:found.start()])  # a GaugeOfNames
+            if of_names:
+                labels = of_names[1]
+            elif series:
                 labels = LABELS_OF_SERIES.get(series[1], LABELS_OF_SERIES["labels"])
             elif re.match(r", labels\)", rest):
                 labels = LABELS_OF_SERIES["labels"]

@@ -406,12 +406,17 @@ groups:
             Messages of a group have ended without being counted, which is a fault of Fulmar. The log event `balance_does_not_add_up` names the group,
             the topic and the queue. Please report it with `fulmarctl support-bundle`. A reset of the group delivers these messages again.
       - alert: FulmarDeadLetters
-        expr: increase(fulmar_broker_dead_letters_total[15m]) > 0 or (fulmar_broker_dead_letters_total > 0 unless fulmar_broker_dead_letters_total offset 15m)
+        expr: |
+          sum by (namespace, group) (
+            max by (namespace, job, group) (fulmar_broker_group_waiting_dead_letters)
+            or max by (namespace, job, group) (last_over_time(fulmar_broker_group_waiting_dead_letters[5m]))
+          ) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Group {{ $labels.group }} could not process some messages of {{ $labels.topic }}: they are now dead letters"
+          summary: "Group {{ $labels.group }} could not process some messages: {{ $value }} dead letters wait"
           description: >-
             `fulmarctl dlq list GROUP` shows them. Once the cause is fixed, `fulmarctl dlq retry GROUP` gives them back to the group.
+            `fulmarctl dlq dismiss GROUP` gives them up.
       - alert: FulmarTransactionsParked
         expr: fulmar_broker_parked_transactions > 0
         for: 5m

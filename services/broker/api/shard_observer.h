@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/time/time.h"
 #include "services/index/balance.h"
@@ -65,6 +66,18 @@ struct GroupLag {
   int64_t waiting_retry = 0;
   index::Balance balance;
   bool guessed = false;       // the group has no subscription at all, and nobody reads this topic (groups/first_lags.h)
+  absl::Duration age;         // of the oldest message in the lag; only Shard::CollectBacklogs() sets it
+};
+
+// Everything that waits on a shard, for its metrics.
+struct Backlogs {
+  struct Count {
+    std::string name;
+    int64_t messages = 0;
+  };
+  std::vector<GroupLag> lags;
+  std::vector<Count> dead_letters;  // that were neither sent again nor dismissed, for each group that has had some
+  std::vector<Count> delayed;       // for each topic that has some, or has the type `delay`
 };
 
 }  // namespace fulmar::broker

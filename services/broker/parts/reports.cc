@@ -16,6 +16,7 @@
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/first_lags.h"
 #include "services/broker/members/member_differences.h"
+#include "services/broker/parts/lag_facts.h"
 #include "services/common/base/errors.h"
 #include "services/log/api/log_health.h"
 
@@ -24,35 +25,63 @@ namespace {
 
 constexpr absl::Duration kUsualClaim = absl::Milliseconds(100);
 
+// Finds out how long the oldest message of a lag has waited. Without `times`, it reads nothing and finds no age.
+class Ages {
+ public:
+  Ages(ShardContext& context, const MemberQueues& members, StoreTimes* times)
+      : state_(context.state), members_(members), times_(times), now_(context.env.clock.Now()) {}
+
+  void Add(const SubscribedQueue& queue, GroupLag& lag) const {
+    if (times_ == nullptr) return;
+    const std::optional<absl::Time> stored = times_->At(queue.queue, FirstWaitingIn(state_, members_, queue));
+    if (stored) Add(WaitingSince(queue, *stored), lag);
+  }
+  void Add(const Queue& queue, int64_t offset, GroupLag& lag) const {
+    if (times_ != nullptr) Add(times_->At(queue, offset), lag);
+  }
+  void Add(std::optional<absl::Time> since, GroupLag& lag) const {
+    if (times_ != nullptr && since) lag.age = std::max(lag.age, now_ - *since);
+  }
+
+ private:
+  ShardState& state_;
+  const MemberQueues& members_;
+  StoreTimes* const times_;
+  const absl::Time now_;
+};
+
 // The lags of one group, found in slices. A broadcast group has the lag of the client that is furthest behind.
 class LagsOfGroup {
  public:
   explicit LagsOfGroup(std::vector<uint64_t> subscriptions) : subscriptions_(std::move(subscriptions)) {}
 
   // True: it has looked at all.
-  bool Next(ShardContext& context, Consumers& consumers, const common::SliceBudget& budget) {
+  bool Next(ShardContext& context, Consumers& consumers, const Ages& ages, const common::SliceBudget& budget) {
     do {
       if (at_ == subscriptions_.size()) break;
       Subscription* const subscription = consumers.Find(subscriptions_[at_++]);
       if (subscription == nullptr) continue;
-      Add(context, *subscription);
+      Add(context, ages, *subscription);
     } while (!budget.spent());
     return at_ == subscriptions_.size();
   }
   // Sorted by topic.
-  void MoveTo(ShardState& state, std::span<const RetryShare> shares, std::vector<GroupLag>& lags) {
+  void MoveTo(ShardState& state, const Ages& ages, std::span<const RetryShare> shares, std::vector<GroupLag>& lags) {
     for (const RetryShare& share : shares) {
       const Topic* const topic = state.FindTopic(share.owner.topic_id);
       const auto to = topic == nullptr ? by_topic_.end() : by_topic_.find(topic->definition.name);
       if (to == by_topic_.end()) continue;
       const auto from = by_topic_.find(absl::StrCat(index::kRetryPrefix, to->second.group));
-      if (from != by_topic_.end()) share.Move(from->second, to->second);
+      if (from == by_topic_.end() || from->second.lag == 0) continue;
+      share.Move(from->second, to->second);
+      ages.Add(share.oldest, to->second);
+      if (from->second.lag == 0) from->second.age = {};
     }
     for (auto& [topic, lag] : by_topic_) lags.push_back(std::move(lag));
   }
 
  private:
-  void Add(ShardContext& context, const Subscription& subscription) {
+  void Add(ShardContext& context, const Ages& ages, const Subscription& subscription) {
     common::CountVisits(1);
     // Nobody is behind where nobody consumes.
     if (!CountsInBacklog(subscription) || subscription.topic->left) return;
@@ -65,7 +94,9 @@ class LagsOfGroup {
     lag.balance += {.offered = behind, .waiting = behind};
     for (const auto& queue : subscription.queues()) {
       lag.balance += queue->progress.BalanceBelow(queue->queue.counters.next);
-      behind += queue->progress.Lag(queue->queue.counters.next);
+      const int64_t in_queue = queue->progress.Lag(queue->queue.counters.next);
+      behind += in_queue;
+      if (in_queue > 0) ages.Add(*queue, lag);
       lag.in_flight += queue->progress.out();
       lag.waiting_retry += queue->WaitingForRetry();
     }
@@ -77,8 +108,8 @@ class LagsOfGroup {
   absl::btree_map<std::string, GroupLag> by_topic_;
 };
 
-void AddFirstLags(FirstLags& first_lags, const Group& group, std::vector<GroupLag>& lags) {
-  first_lags.ForEachOf(group, [&lags, &group](const Topic& topic, const Queue& queue, int64_t from) {
+void AddFirstLags(FirstLags& first_lags, const Ages& ages, const Group& group, std::vector<GroupLag>& lags) {
+  first_lags.ForEachOf(group, [&](const Topic& topic, const Queue& queue, int64_t from) {
     if (lags.empty() || lags.back().group != group.definition.name || lags.back().topic != topic.definition.name) {
       GroupLag& lag = lags.emplace_back();
       lag.group = group.definition.name;
@@ -86,6 +117,7 @@ void AddFirstLags(FirstLags& first_lags, const Group& group, std::vector<GroupLa
       lag.guessed = true;
     }
     lags.back().lag += queue.counters.next - from;
+    ages.Add(queue, from, lags.back());
   });
 }
 
@@ -289,41 +321,84 @@ void Reports::AnswerWithState(const Group& group, Done<GroupState> done) {
 }
 
 void Reports::CollectLag(Done<std::vector<GroupLag>> done) {
+  context_.Post([this, done = std::move(done)]() mutable { FindLags(nullptr, std::move(done)); });
+}
+
+void Reports::CollectBacklogs(Done<Backlogs> done) {
   context_.Post([this, done = std::move(done)]() mutable {
-    common::NameStep(common::Work::kReports);
-    if (phase_ != Phase::kServing) return std::move(done)(std::vector<GroupLag>());  // it has no places, or not all
-    std::vector<GroupLag> room;
-    // So that no slice has to move them all.
-    room.reserve(rules_.consumers.size() + std::min(context_.state.groups().size(), size_t{FirstLags::kMaxGroups}) *
-                                               std::min(context_.state.topics().size(), FirstLags::kMaxTopics));
-    auto slice = [this, lags = std::move(room), name = std::string(), begun = std::optional<LagsOfGroup>(),
-                  without_place = 0, done = std::move(done)]() mutable {
-      const bool knows_places = phase_ == Phase::kServing;
-      FirstLags first_lags(context_, rules_.consumers, rules_.clients);
-      const auto& groups = context_.state.groups();
-      const common::SliceBudget budget;
-      for (auto it = groups.lower_bound(name); it != groups.end(); ++it) {
-        Group& group = *it->second;
-        if (std::exchange(name, it->first) != it->first) begun.reset();
-        if (budget.spent()) return false;
-        common::CountVisits(1);
-        if (!begun) {
-          if (knows_places) rules_.duties()->retry_owners.Update(group);
-          begun.emplace(rules_.consumers.IdsOfGroup(name));
-        }
-        if (!begun->Next(context_, rules_.consumers, budget)) return false;
-        begun->MoveTo(context_.state,
-                      knows_places ? rules_.duties()->retry_owners.SharesOf(name) : std::span<const RetryShare>(),
-                      lags);
-        if (!knows_places || without_place == FirstLags::kMaxGroups || !first_lags.HasNoPlace(group)) continue;
-        AddFirstLags(first_lags, group, lags);
-        ++without_place;
-      }
-      std::move(done)(std::move(lags));
-      return true;
+    times_of_backlogs_.BeginNextReport();
+    // A report that has seen only some of the places would show too little lag, and too many dead letters.
+    auto whole = [this, life = rules_.consumers.life(), done = std::move(done)](absl::StatusOr<Backlogs> all) mutable {
+      std::move(done)(phase_ == Phase::kServing && !life.is_over() ? std::move(all) : Backlogs());
     };
-    Slices::Run(context_, common::Work::kReports, std::move(slice));
+    if (phase_ != Phase::kServing) return whole(Backlogs());
+    FindLags(&times_of_backlogs_, [this, whole = std::move(whole)](absl::StatusOr<std::vector<GroupLag>> lags) mutable {
+      if (!lags.ok()) return whole(lags.status());
+      context_.Post([this, lags = *std::move(lags), whole = std::move(whole)]() mutable {
+        AddWhatWaitsInTopics({.lags = std::move(lags)}, std::move(whole));
+      });
+    });
   });
+}
+
+void Reports::AddWhatWaitsInTopics(Backlogs backlogs, Done<Backlogs> done) {
+  common::NameStep(common::Work::kReports);
+  auto slice = [this, backlogs = std::move(backlogs), walk = common::MapWalk<std::string>(),
+                done = std::move(done)]() mutable {
+    const HeldMessages& held = context_.state.held();
+    const auto add = [&](const std::string& name, const std::unique_ptr<Topic>& topic) {
+      if (topic->deleting || topic->left || name.starts_with(index::kRetryPrefix)) return;  // Retries are in the lag.
+      if (name.starts_with(index::kDeadLetterPrefix)) {
+        const Group* const group = context_.state.FindGroup(name.substr(index::kDeadLetterPrefix.size()));
+        if (group == nullptr || group->deleting) return;
+        backlogs.dead_letters.push_back({group->definition.name, CountDeadLettersIn(*topic, rules_.consumers).waiting});
+      } else if (const int64_t timers = held.TimersOf(topic->definition.topic_id);
+                 timers > 0 || topic->definition.type == index::TopicType::kDelay) {
+        backlogs.delayed.push_back({name, timers});
+      }
+    };
+    const bool goes_on = phase_ == Phase::kServing &&
+                         (!held.CountMoreTimers(kLookUpsPerSlice) || !walk.Next(context_.state.topics(), add));
+    if (!goes_on) std::move(done)(std::move(backlogs));
+    return !goes_on;
+  };
+  Slices::Run(context_, common::Work::kReports, std::move(slice));
+}
+
+void Reports::FindLags(StoreTimes* times, Done<std::vector<GroupLag>> done) {
+  common::NameStep(common::Work::kReports);
+  if (phase_ != Phase::kServing) return std::move(done)(std::vector<GroupLag>());  // it has no places, or not all
+  std::vector<GroupLag> room;
+  // So that no slice has to move them all.
+  room.reserve(rules_.consumers.size() + std::min(context_.state.groups().size(), size_t{FirstLags::kMaxGroups}) *
+                                             std::min(context_.state.topics().size(), FirstLags::kMaxTopics));
+  auto slice = [this, times, lags = std::move(room), name = std::string(), begun = std::optional<LagsOfGroup>(),
+                without_place = 0, done = std::move(done)]() mutable {
+    const bool knows_places = phase_ == Phase::kServing;
+    FirstLags first_lags(context_, rules_.consumers, rules_.clients);
+    const Ages ages(context_, rules_.member_queues, times);
+    const auto& groups = context_.state.groups();
+    const common::SliceBudget budget;
+    for (auto it = groups.lower_bound(name); it != groups.end(); ++it) {
+      Group& group = *it->second;
+      if (std::exchange(name, it->first) != it->first) begun.reset();
+      if (budget.spent()) return false;
+      common::CountVisits(1);
+      if (!begun) {
+        if (knows_places) rules_.duties()->retry_owners.Update(group);
+        begun.emplace(rules_.consumers.IdsOfGroup(name));
+      }
+      if (!begun->Next(context_, rules_.consumers, ages, budget)) return false;
+      begun->MoveTo(context_.state, ages,
+                    knows_places ? rules_.duties()->retry_owners.SharesOf(name) : std::span<const RetryShare>(), lags);
+      if (!knows_places || without_place == FirstLags::kMaxGroups || !first_lags.HasNoPlace(group)) continue;
+      AddFirstLags(first_lags, ages, group, lags);
+      ++without_place;
+    }
+    std::move(done)(std::move(lags));
+    return true;
+  };
+  Slices::Run(context_, common::Work::kReports, std::move(slice));
 }
 
 ShardStatus Reports::Status() const {

@@ -32,6 +32,7 @@ class UnimplementedShard : public Shard {
   void ClientLooksFor(const ClientRef& /*client*/, const std::string& /*topic*/) override {}
   void OldestStoreTime(Done<absl::Time> done) override { std::move(done)(Lacks("OldestStoreTime")); }
   void CollectLag(Done<std::vector<GroupLag>> done) override { std::move(done)(Lacks("CollectLag")); }
+  void CollectBacklogs(Done<Backlogs> done) override { std::move(done)(Lacks("CollectBacklogs")); }
   void Inspect(Done<Inspector*> look) override { std::move(look)(Lacks("Inspect")); }
   void FindMessages(FindCommand /*command*/, Done<FindOutcome> done) override {
     std::move(done)(Lacks("FindMessages"));

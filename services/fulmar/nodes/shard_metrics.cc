@@ -60,6 +60,18 @@ void LogMetrics::Show(const log::LogStats& stats, const log::ReplicaGroup& repli
   repairs_.Add(stats.repairs - repairs_.value());
 }
 
+void GaugeOfNames::Show(const std::vector<broker::Backlogs::Count>& counts) {
+  std::map<MetricLabels, int64_t> sums;
+  for (const auto& [name, messages] : counts) sums[cap_.Labels({name})] += messages;
+  for (const auto& [labels, messages] : shown_) {
+    if (sums.contains(labels)) continue;
+    cap_.Forget({labels.at(about_.label)});
+    metrics_.Remove(about_.name, labels);
+  }
+  for (const auto& [labels, messages] : sums) metrics_.AddGauge(about_.name, about_.help, labels).Set(static_cast<double>(messages));
+  shown_ = std::move(sums);
+}
+
 ShardMetrics::ShardMetrics(common::Metrics& metrics, size_t max_series)
     : metrics_(metrics),
       topic_cap_({"topic"}, max_series),
@@ -94,7 +106,10 @@ ShardMetrics::ShardMetrics(common::Metrics& metrics, size_t max_series)
       index_disk_(metrics.AddGauge("fulmar_index_disk_bytes", "Disk space of the index (RocksDB).")),
       index_memtable_(metrics.AddGauge("fulmar_index_memtable_bytes", "Size of the index data that is not yet on the disk.")),
       index_overlay_(metrics.AddGauge("fulmar_index_overlay_bytes", "Size of the index data that waits in memory because RocksDB accepts no writes.")),
-      index_healthy_(metrics.AddGauge("fulmar_index_healthy", "0 while RocksDB refuses writes.")) {}
+      index_healthy_(metrics.AddGauge("fulmar_index_healthy", "0 while RocksDB refuses writes.")),
+      waiting_dead_letters_(metrics, {"group", "fulmar_broker_group_waiting_dead_letters", "Dead letters of the group that were neither sent again nor dismissed. It is missing until the group has had one."},
+                            max_series),
+      delayed_(metrics, {"topic", "fulmar_broker_delayed_messages", "Messages that wait for their delivery time. Only topics of the type delay show a 0."}, max_series) {}
 
 // Calls `visit` with each counter that a topic has of its own, and with its name and what it counts.
 template <class Visit>
@@ -229,7 +244,7 @@ void ShowBalance(common::Metrics& metrics, MetricLabels labels, const broker::Gr
 
 }  // namespace
 
-void ShardMetrics::Show(const broker::ShardStatus& status, const std::vector<broker::GroupLag>& lags) {
+void ShardMetrics::Show(const broker::ShardStatus& status, const broker::Backlogs& backlogs) {
   serving_.Set(status.serving ? 1 : 0);
   parked_.Set(static_cast<double>(status.parked_receives));
   in_flight_.Set(static_cast<double>(status.in_flight));
@@ -255,9 +270,12 @@ void ShardMetrics::Show(const broker::ShardStatus& status, const std::vector<bro
     if (std::ranges::count(shown_overdue_, labels) == 0) metrics_.Remove("fulmar_broker_group_overdue_bytes", labels);
   }
 
+  waiting_dead_letters_.Show(backlogs.dead_letters);
+  delayed_.Show(backlogs.delayed);
+
   // Several groups may share the series "other": add up first.
   std::map<MetricLabels, broker::GroupLag> sums;
-  for (const broker::GroupLag& lag : lags) {
+  for (const broker::GroupLag& lag : backlogs.lags) {
     const MetricLabels labels = lag_cap_.Labels({lag.topic, lag.group});
     if (lag.guessed && labels.at("group") != lag.group) continue;  // a guess stays out of sums
     broker::GroupLag& sum = sums[labels];
@@ -266,12 +284,14 @@ void ShardMetrics::Show(const broker::ShardStatus& status, const std::vector<bro
     sum.lag += lag.lag;
     sum.in_flight += lag.in_flight;
     sum.waiting_retry += lag.waiting_retry;
+    sum.age = std::max(sum.age, lag.age);
   }
   for (const MetricLabels& labels : shown_lags_) {
     if (sums.contains(labels)) continue;
     lag_cap_.Forget({labels.at("topic"), labels.at("group")});
     ShowBalance(metrics_, labels, {});
-    for (const char* name : {"fulmar_broker_group_lag_messages", "fulmar_broker_group_in_flight_messages", "fulmar_broker_group_retry_messages"}) {
+    for (const char* name : {"fulmar_broker_group_lag_messages", "fulmar_broker_group_in_flight_messages", "fulmar_broker_group_retry_messages",
+                             "fulmar_broker_group_oldest_message_age_seconds"}) {
       metrics_.Remove(name, labels);
     }
   }
@@ -285,6 +305,8 @@ void ShardMetrics::Show(const broker::ShardStatus& status, const std::vector<bro
         .Set(static_cast<double>(sum.in_flight));
     metrics_.AddGauge("fulmar_broker_group_retry_messages", "Messages of the group that wait to be delivered again.", labels)
         .Set(static_cast<double>(sum.waiting_retry));
+    metrics_.AddGauge("fulmar_broker_group_oldest_message_age_seconds", "Age of the oldest message that the group has not yet acknowledged, or 0. That of a delayed message counts from its delivery time.", labels)
+        .Set(absl::ToDoubleSeconds(sum.age));
   }
 }
 

@@ -2,6 +2,7 @@
 #define FULMAR_FULMAR_SHARD_METRICS_H_
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -52,6 +53,22 @@ class LogMetrics final : public log::LogObserver {
   ReplicaMetrics replicas_;
 };
 
+// A gauge with one series for each name of a list that is renewed as a whole. The names beyond a cap share one series.
+class GaugeOfNames {
+ public:
+  struct About {
+    const char *label, *name, *help;
+  };
+  GaugeOfNames(common::Metrics& metrics, About about, size_t max_series) : metrics_(metrics), about_(about), cap_({about.label}, max_series) {}
+  void Show(const std::vector<broker::Backlogs::Count>& counts);
+
+ private:
+  common::Metrics& metrics_;
+  const About about_;
+  common::SeriesCap cap_;
+  std::map<common::MetricLabels, int64_t> shown_;
+};
+
 // What a shard counts, as metrics. Topics and groups get series of their own up to a cap.
 // Threads: the observer's calls on the shard executor; Show() on one other thread.
 class ShardMetrics final : public broker::ShardObserver {
@@ -90,7 +107,7 @@ class ShardMetrics final : public broker::ShardObserver {
   void OnTransactionEnd(TransactionEnd end) override { (end == TransactionEnd::kCommitted ? commits_ : rollbacks_).Add(); }
   void OnProgressWritten(ProgressResult result, absl::Duration took, uint64_t queues) override;
 
-  void Show(const broker::ShardStatus& status, const std::vector<broker::GroupLag>& lags);
+  void Show(const broker::ShardStatus& status, const broker::Backlogs& backlogs);
   // Of every topic, also of those that share a series.
   const broker::DropCounts& drop_counts() const { return drop_counts_; }
 
@@ -166,6 +183,7 @@ class ShardMetrics final : public broker::ShardObserver {
   common::Gauge& index_memtable_;
   common::Gauge& index_overlay_;
   common::Gauge& index_healthy_;
+  GaugeOfNames waiting_dead_letters_, delayed_;
   std::vector<common::MetricLabels> shown_lags_, shown_overdue_;
 };
 

@@ -16,6 +16,7 @@ constexpr double kPeriodGrowth = 1.25;
 constexpr int kStatusesPerMetrics = 5;  // gauges are renewed once a second
 // With many groups, the shard rests after it has collected their lags: for five seconds with 100,000.
 constexpr absl::Duration kRestForEachLag = absl::Microseconds(50);
+constexpr absl::Duration kRestForEachTopic = absl::Microseconds(20);
 
 }  // namespace
 
@@ -66,14 +67,15 @@ void ShardWatch::ShowMetrics(broker::ShardStatus status) {
   node_.log_metrics().Show(status.log, status.replicas);
   node_.log_metrics().ShowFormat(status.format_version);
   if (std::exchange(collects_lag_, true)) return;
-  node_.shard().CollectLag([self = shared_from_this(),
-                            status = std::move(status)](absl::StatusOr<std::vector<broker::GroupLag>> lags) mutable {
-    self->process_.control().Post([self, status = std::move(status), lags = std::move(lags)] {
-      if (!self->stopped_ && lags.ok()) self->node_.metrics().Show(status, *lags);
-      self->process_.control().After(kRestForEachLag * (lags.ok() ? lags->size() : 0),
-                                     [self] { self->collects_lag_ = false; });
-    });
-  });
+  node_.shard().CollectBacklogs(
+      [self = shared_from_this(), status = std::move(status)](absl::StatusOr<broker::Backlogs> backlogs) mutable {
+        self->process_.control().Post([self, status = std::move(status), backlogs = std::move(backlogs)] {
+          if (!self->stopped_ && backlogs.ok()) self->node_.metrics().Show(status, *backlogs);
+          const int64_t lags = backlogs.ok() ? std::ssize(backlogs->lags) : 0;
+          self->process_.control().After(kRestForEachLag * lags + kRestForEachTopic * status.topics,
+                                         [self] { self->collects_lag_ = false; });
+        });
+      });
 }
 
 }  // namespace fulmar
