@@ -22,7 +22,6 @@ constexpr std::string_view kOwnCauses[] = {"file_refused", "object_storage_fails
 // Any remedy may name these, and gets them as arguments, in seconds.
 constexpr std::pair<std::string_view, int64_t> kTimes[] = {{"lock_time", broker::times::kLockMs},
                                                            {"start_time", broker::times::kAwaitsStartMs},
-                                                           {"suspect_time", 2 * broker::times::kAloneMs},
                                                            {"filter_time", broker::times::kFilterMemoryMs},
                                                            {"return_time", broker::times::kNextCallMs}};
 

@@ -17,6 +17,7 @@
 #include "services/insight/course.h"
 #include "services/insight/findings.h"
 #include "services/insight/message_problems.h"
+#include "services/insight/pace_limits.h"
 #include "services/insight/stuck_causes.h"
 #include "services/v2/status_convert.h"
 
@@ -43,7 +44,7 @@ constexpr Cause kClientBlocked{
     "--client={client}`."};
 constexpr Cause kQuota{"quota", v1::Finding::DEGRADED,
                        "Messages of {topic} wait, and the group is at or near its quota.",
-                       "Raise or remove the quota in the group's settings. If that does not help, add consumers."};
+                       "Raise or remove the quota in the group's settings."};
 constexpr Cause kRetries{"retries", v1::Finding::DEGRADED,
                          "Messages of {topic} need another attempt: consumers have failed or not acknowledged them.",
                          "Look for errors in the consumers' logs. After the last attempt, a message becomes a dead "
@@ -72,20 +73,18 @@ constexpr Cause kWaitsForMember{
 constexpr Cause kTooSlow{"too_slow", v1::Finding::DEGRADED,
                          "{topic} gets {in_rate} messages a second, and the consumers finish {done_rate}. The lag is "
                          "{messages}, and was {before} about {seconds} s ago.",
-                         "Add consumers or threads, or make the processing faster. A classic group may need more "
-                         "queues for that: each queue serves one member, and only one thread of an ordered listener."};
+                         "Make the processing faster if you can."};
 constexpr Cause kBehind{"behind", v1::Finding::DEGRADED,
                         "The group finishes messages of {topic}, but is still behind. The lag is {messages}, and was "
                         "{before} about {seconds} s ago.",
-                        "If the lag does not fall fast enough for you, add consumers or threads. In a classic group, "
-                        "each queue serves one member, and only one thread of an ordered listener."};
+                        "If the lag does not fall fast enough for you, make the processing faster."};
 constexpr Cause kFallingBehind{
     "falling_behind", v1::Finding::NOTE,
     "The lag in {topic} grows: it gets {in_rate} messages a second, and the group finishes {done_rate}.",
     "Look again in half a minute. If this is more than a burst, the cause is named then."};
 constexpr Cause kCatchingUp{"catching_up", v1::Finding::NOTE,
                             "The group is catching up in {topic}, and needs about {seconds} s more at this pace.",
-                            "Wait, or add consumers."};
+                            "Wait, if that is soon enough."};
 constexpr Cause kMembersDiffer{
     "members_differ", v1::Finding::NOTE, "The members of the group differ in their {detail}.",
     "This is usual while an update is rolled out. Otherwise give all members the same subscriptions, or each kind a "
@@ -138,8 +137,14 @@ constexpr Cause kTooManyRetries{
     "Fix the consumers. Their retries go on, and so do other groups. With more memory, a server lets more wait."};
 constexpr Cause kSuspect{
     "suspect", v1::Finding::NOTE,
-    "Consumers have vanished with a message of {topic}. The one that tries it next gets nothing else meanwhile.",
-    "Wait, for {suspect_time} s at most. Check whether a message makes the consumers crash."};
+    "Consumers have vanished more than once with messages of {topic}. These suspects go out in small rounds, which "
+    "show whether one of them is the cause.",
+    "Wait. Check whether a message makes the consumers crash, or whether they are killed before they have stopped."};
+constexpr Cause kKeysAtLimit{
+    "keys_at_limit", v1::Finding::NOTE,
+    "Messages of {topic} wait, because their keys have as many at work as the group allows. Other keys go on.",
+    "More consumers cannot help. If the services behind these keys can take more, raise the limit with "
+    "`fulmarctl group update {group} --max-per-key N`."};
 constexpr Cause kClientQuota{"client_quota", v1::Finding::DEGRADED,
                              "The quota of a consumer's user or client slows down the deliveries from {topic}.",
                              "Raise that quota. The consumer's error message says whose it is."};
@@ -172,7 +177,8 @@ constexpr Cause kSubscriberVanished{
     "If nobody needs them, end these subscriptions with `fulmarctl subscription update {group} {topic} "
     "--from-members`."};
 
-// The reasons that are missing here have older fields of their own, or are of later versions.
+// The reasons that are missing here have older fields of their own, or are of later versions. MEMBER_FULL is the usual
+// state of busy consumers, and only explains a verdict on their pace.
 struct OfHoldBack {
   v1::Reading::HoldBack reason;
   const Cause& cause;
@@ -189,7 +195,8 @@ constexpr OfHoldBack kHoldBacks[] = {{v1::Reading::PREDECESSOR, kWaitsForPredece
                                      {v1::Reading::QUEUE_CHANGES_HANDS, kQueueChangesHands},
                                      {v1::Reading::UNREADABLE, kUnreadable},
                                      {v1::Reading::NO_CHANNELS, kNoChannels},
-                                     {v1::Reading::SUBSCRIBER_VANISHED, kSubscriberVanished, true}};
+                                     {v1::Reading::SUBSCRIBER_VANISHED, kSubscriberVanished, true},
+                                     {v1::Reading::KEYS_AT_LIMIT, kKeysAtLimit}};
 
 bool IsHeldBack(const v1::Reading& reading, v1::Reading::HoldBack reason) {
   return std::ranges::count(reading.held_back(), reason) > 0;
@@ -335,13 +342,25 @@ Verdict CauseIn(const v1::GroupFigures& group, const v1::Reading& reading, absl:
   return std::nullopt;
 }
 
+void AddNumberOfSuspects(const v1::Reading& reading, v1::Finding& cause) {
+  if (reading.suspects() == 0) return;  // Brokers up to 0.4.0 do not count them.
+  (*cause.mutable_arguments())["suspects"] = absl::StrCat(reading.suspects());
+  absl::StrAppend(cause.mutable_text(), " Suspects that are left: ", reading.suspects(), ".");
+  if (!reading.has_suspect_seconds()) return;
+  (*cause.mutable_arguments())["suspect_seconds"] = absl::StrCat(reading.suspect_seconds());
+  absl::StrAppend(cause.mutable_text(), " Without another crash, they need about ", reading.suspect_seconds(), " s.");
+}
+
 std::vector<v1::Finding> CausesInShards(const v1::Reading& reading) {
   std::vector<v1::Finding> causes;
   for (const OfHoldBack& row : kHoldBacks) {
+    const bool is_of_suspects = row.reason == v1::Reading::SUSPECT;
+    const bool applies = IsHeldBack(reading, row.reason) || (is_of_suspects && reading.suspects() > 0);
     const bool matters = reading.backlog().lag() > 0 || row.reason == v1::Reading::NO_CHANNELS;
     const bool is_said_better = row.reason == v1::Reading::MEMBERS_EXPECTED && reading.filters_differ();
-    if (IsHeldBack(reading, row.reason) && matters && !is_said_better)
-      causes.push_back(FindingOf(row.cause, {{"group", reading.group()}, {"topic", reading.topic()}}));
+    if (!applies || !matters || is_said_better) continue;
+    causes.push_back(FindingOf(row.cause, {{"group", reading.group()}, {"topic", reading.topic()}}));
+    if (is_of_suspects) AddNumberOfSuspects(reading, causes.back());
   }
   return causes;
 }
@@ -353,6 +372,9 @@ bool WaitsForSubscriber(const v1::Reading& reading, absl::Time now) {
 }
 
 bool IsUnjudged(const v1::Finding& cause) { return Is(cause, kMeasuring) || Is(cause, kNewLeader); }
+bool IsAboutPace(const v1::Finding& cause) {
+  return BlamesPace(cause) || Is(cause, kCatchingUp) || Is(cause, kFallingBehind) || Is(cause, kMeasuring);
+}
 bool SaysNothingIsRead(const v1::Finding& cause) { return Is(cause, kStalled) || Is(cause, kQueueUnread); }
 
 // To a shard, consumers that are refused seem to be absent or to hang.
@@ -384,7 +406,10 @@ std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::
       causes.push_back(FindingOf(kWaitsForMember, {{"group", reading.group()}, {"topic", reading.topic()}}));
     } else if (SaysNothingIsRead(*cause) && !held_back.empty()) {
       held_back.front().set_severity(cause->severity());
+    } else if (Is(*cause, kCatchingUp) && 2 * reading.suspects() > reading.backlog().lag()) {
+      // Suspects do not go at an even pace, so only their own cause knows the time.
     } else if (!BlamesPace(*cause) || std::ranges::none_of(kHoldBacks, excuses_pace)) {
+      if (IsAboutPace(*cause) && !group.incomplete()) AddLimitOfPace(reading, *cause);
       causes.push_back(*std::move(cause));
     }
   }

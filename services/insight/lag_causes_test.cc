@@ -115,6 +115,7 @@ TEST(LagCausesTest, EveryReasonOfTheShardHasWords) {
   using broker::HoldBack;
   EXPECT_EQ(static_cast<int>(HoldBack::kLast), v1::Reading::HoldBack_MAX);
   for (int reason = 1; reason <= v1::Reading::HoldBack_MAX; ++reason) {
+    if (reason == v1::Reading::MEMBER_FULL) continue;  // PaceLimitsTest has its words.
     const bool has_own_field = reason == v1::Reading::SUSPENDED || reason == v1::Reading::GROUP_QUOTA;
     EXPECT_EQ(CauseOf("backlog {lag: 1} held_back: " + std::to_string(reason)) == "none", has_own_field) << reason;
   }

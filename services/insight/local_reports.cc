@@ -58,6 +58,26 @@ void AddFailing(const std::string& shard, const Inspector::Reading& reading, abs
   }
 }
 
+void AddWork(const Inspector::Reading& reading, v1::Reading& out) {
+  constexpr int kMostReaders = 4;
+  out.set_busy_queues(reading.busy_queues);
+  out.set_is_broadcast(reading.is_broadcast);
+  out.set_suspects(reading.suspects);
+  if (reading.suspects_need)
+    out.set_suspect_seconds(absl::ToInt64Seconds(absl::Ceil(*reading.suspects_need, absl::Seconds(1))));
+  for (const Inspector::Worker& worker : reading.workers) {
+    v1::Worker& shown = *out.add_workers();
+    shown.set_client_id(admin::ClientText(worker.client_id));
+    shown.set_holds(worker.holds);
+    shown.set_owns_queues(worker.owns_queues);
+    shown.set_busy_queues(worker.busy_queues);
+    if (out.readers_size() < kMostReaders) out.add_readers(shown.client_id());
+  }
+  // ClientText() may have changed their order.
+  std::sort(out.mutable_workers()->pointer_begin(), out.mutable_workers()->pointer_end(),
+            [](const v1::Worker* a, const v1::Worker* b) { return a->client_id() < b->client_id(); });
+}
+
 v1::QueueMove MoveProto(const std::string& shard, const Inspector::QueueMove& move) {
   v1::QueueMove out;
   out.set_shard(shard);
@@ -98,6 +118,37 @@ v1::Loss LossProto(const LossCounts::Row& row) {
   out.set_messages(static_cast<int64_t>(row.messages));
   *out.mutable_last() = v2edge::ToProto(row.last);
   return out;
+}
+
+void AddBusiestKeys(const std::vector<broker::KeyBacklog>& keys, v1::GroupFigures& group) {
+  for (const broker::KeyBacklog& key : keys) {
+    const auto reading = std::ranges::find(*group.mutable_readings(), key.topic, &v1::Reading::topic);
+    if (reading == group.mutable_readings()->end()) continue;
+    v1::KeyBacklog& shown = *reading->add_keys();
+    shown.set_key(admin::ClientText(key.key));
+    shown.set_waiting(key.waiting);
+    shown.set_at_work(key.at_work);
+  }
+}
+
+// Adds the busiest keys to the report about one group, if that is fair.
+index::Done<v1::ShardReport> WithBusiestKeys(broker::Shard& shard, common::Executor& executor,
+                                             index::Done<v1::ShardReport> done) {
+  return [&shard, &executor, done = std::move(done)](absl::StatusOr<v1::ShardReport> report) mutable {
+    if (!report.ok() || report->groups().empty() || report->group().group().order() != v1::DELIVERY_ORDER_FAIR)
+      return std::move(done)(std::move(report));
+    std::string group = report->groups(0).name();
+    auto add = [&executor, report = *std::move(report),
+                done = std::move(done)](const absl::StatusOr<std::vector<broker::KeyBacklog>>& keys) mutable {
+      if (keys.ok()) AddBusiestKeys(*keys, *report.mutable_groups(0));
+      executor.Post(
+          [report = std::move(report), done = std::move(done)]() mutable { std::move(done)(std::move(report)); });
+    };
+    shard.Inspect([group = std::move(group), add = std::move(add)](const absl::StatusOr<Inspector*>& look) mutable {
+      if (!look.ok()) return add(look.status());
+      (*look)->BusiestKeys(group, std::move(add));
+    });
+  };
 }
 
 // Dead letters outlive their group.
@@ -228,6 +279,7 @@ void LocalReports::AboutTopic(const std::string& name, Done done) {
 }
 
 void LocalReports::AboutGroup(const std::string& name, Done done) {
+  done = WithBusiestKeys(env_.shard, env_.executor, std::move(done));
   env_.view.DescribeGroup(name,
                           Into(&v1::ShardReport::mutable_group, WithRows(TakeSnapshotOfGroup, name, std::move(done))));
 }
@@ -416,7 +468,8 @@ v1::Reading LocalReports::ToProto(const Inspector::GroupRow& group, const Inspec
     if (reading.retries.oldest) *retries.mutable_oldest() = v2edge::ToProto(*reading.retries.oldest);
   }
   out.mutable_filters()->Add(reading.filters.begin(), reading.filters.end());
-  for (const std::string& reader : reading.readers) out.add_readers(admin::ClientText(reader));
+  out.set_queues(reading.queues);
+  if (reading.lag > 0) AddWork(reading, out);
   if (auto course = courses_.CourseOf(group.name, reading, IsHeldUp(group, reading), env_.clock.Now()))
     *out.mutable_course() = *std::move(course);
   AddFronts(group.name, reading, out);

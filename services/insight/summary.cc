@@ -20,6 +20,7 @@ using google::protobuf::RepeatedPtrField;
 const std::string& SortKey(const v1::TopicFigures& topic) { return topic.name(); }
 const std::string& SortKey(const v1::GroupFigures& group) { return group.name(); }
 const std::string& SortKey(const v1::Reading& reading) { return reading.topic(); }
+const std::string& SortKey(const v1::Worker& worker) { return worker.client_id(); }
 
 // Merges two sorted lists. `add` combines rows with the same key.
 template <class Row, class Add>
@@ -81,7 +82,46 @@ void AddBacklog(const v1::Backlog& one, v1::Backlog& sum) {
   AddDoneRate(one, sum);
 }
 
-void AddReading(const v1::Reading& one, v1::Reading& sum) {
+void AddWorker(const v1::Worker& one, v1::Worker& sum) {
+  sum.set_holds(sum.holds() + one.holds());
+  sum.set_owns_queues(sum.owns_queues() && one.owns_queues());
+  sum.set_busy_queues(sum.busy_queues() + one.busy_queues());
+}
+
+// The shards clear their suspects side by side, so the slowest one counts.
+void AddSuspects(const v1::Reading& one, v1::Reading& sum) {
+  if (one.suspects() == 0) return;
+  if (one.has_suspect_seconds() && (sum.has_suspect_seconds() || sum.suspects() == 0)) {
+    sum.set_suspect_seconds(std::max(sum.suspect_seconds(), one.suspect_seconds()));
+  } else {
+    sum.clear_suspect_seconds();
+  }
+  sum.set_suspects(sum.suspects() + one.suspects());
+}
+
+void AddKeys(const v1::Reading& one, v1::Reading& sum) {
+  auto& keys = *sum.mutable_keys();
+  for (const v1::KeyBacklog& key : one.keys()) {
+    const auto known = std::ranges::find(keys, key.key(), &v1::KeyBacklog::key);
+    if (known == keys.end()) {
+      *keys.Add() = key;
+    } else {
+      known->set_waiting(known->waiting() + key.waiting());
+      known->set_at_work(known->at_work() + key.at_work());
+    }
+  }
+  std::stable_sort(keys.pointer_begin(), keys.pointer_end(), [](const v1::KeyBacklog* a, const v1::KeyBacklog* b) {
+    return a->waiting() + a->at_work() > b->waiting() + b->at_work();
+  });
+}
+
+void AddReading(v1::Reading& one, v1::Reading& sum) {
+  MergeRows(*one.mutable_workers(), *sum.mutable_workers(), AddWorker);
+  sum.set_queues(sum.queues() + one.queues());
+  sum.set_busy_queues(sum.busy_queues() + one.busy_queues());
+  sum.set_is_broadcast(sum.is_broadcast() || one.is_broadcast());
+  AddSuspects(one, sum);
+  AddKeys(one, sum);
   AddBacklog(one.backlog(), *sum.mutable_backlog());
   if (one.has_obstacle() && (!sum.has_obstacle() || IsBefore(one.obstacle().stored(), sum.obstacle().stored())))
     *sum.mutable_obstacle() = one.obstacle();

@@ -13,6 +13,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -51,6 +52,17 @@ std::string ReadingsTable(const google::protobuf::RepeatedPtrField<v1::Reading>&
   return Table({"GROUP", "TOPIC", "LAG", "OLDEST", "IN/S", "DONE/S"}, rows) + note;
 }
 
+std::string KeysTable(const v1::GroupFigures& group) {
+  Rows rows;
+  for (const v1::Reading& reading : group.readings()) {
+    for (const v1::KeyBacklog& key : reading.keys()) {
+      rows.push_back({reading.topic(), key.key().empty() ? "(none)" : absl::Utf8SafeCHexEscape(key.key()),
+                      Count(key.waiting(), group.incomplete()), Count(key.at_work(), group.incomplete())});
+    }
+  }
+  return rows.empty() ? "" : "\n" + Table({"TOPIC", "BUSIEST KEYS", "WAITING", "AT WORK"}, rows);
+}
+
 std::string LossesTable(const google::protobuf::RepeatedPtrField<v1::Loss>& losses) {
   Rows rows;
   for (const v1::Loss& loss : losses) {
@@ -76,7 +88,8 @@ std::string Text(const v1::ExplainGroupResponse& answer) {
                     message.shard(), ": `fulmarctl message find '", cause.arguments().at("topic"), "' --from ",
                     TimeText(TimeOf(message.stored())), "`.\n");
   }
-  return absl::StrCat(text, "\n", ReadingsTable(group.readings(), group.incomplete()), LossesTable(group.losses()));
+  return absl::StrCat(text, "\n", ReadingsTable(group.readings(), group.incomplete()), KeysTable(group),
+                      LossesTable(group.losses()));
 }
 
 std::string Text(const v1::GetHealthResponse& answer) {

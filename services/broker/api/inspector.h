@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/broker/api/hold_back.h"
+#include "services/broker/api/key_backlog.h"
 #include "services/broker/api/redrive_group.h"
 #include "services/broker/api/shard.h"
 
@@ -59,6 +60,12 @@ class Inspector {
     int64_t messages = 0;
     absl::Time since;
   };
+  struct Worker {
+    std::string client_id;
+    int64_t holds = 0;
+    bool owns_queues = false;
+    int32_t busy_queues = 0;
+  };
   // What the reading of a broadcast group has from all its clients. The rest is from the one that is furthest behind.
   struct OfAllClients {
     std::vector<std::pair<uint64_t, int64_t>> done = {};  // of a broadcast group: Reading::done by Reading::client
@@ -78,7 +85,11 @@ class Inspector {
     std::optional<absl::Time> oldest;
     std::optional<Obstacle> obstacle;
     std::vector<std::string> filters;
-    std::vector<std::string> readers = {};
+    std::vector<Worker> workers = {};  // with a lag; sorted by id
+    int32_t queues = 0, busy_queues = 0;
+    bool is_broadcast = false;
+    int64_t suspects = 0;
+    std::optional<absl::Duration> suspects_need = std::nullopt;
     bool has_expired = false;
     bool has_no_member = false;
     bool filters_differ = false;
@@ -128,6 +139,8 @@ class Inspector {
   virtual std::vector<GroupRow> ReadersOf(const std::string& topic, std::string& from) = 0;
   // Messages that wait for their time.
   virtual int64_t Delayed() = 0;
+  // The few largest keys in each topic of a fair group. Their names are read from the log, so `done` may run later.
+  virtual void BusiestKeys(const std::string& group, Done<std::vector<KeyBacklog>> done) = 0;
   // What Shard::ResetGroupOffset() would do. Errors: ConsumerGroupNotFound, TopicNotFound.
   virtual absl::StatusOr<std::vector<QueueMove>> PreviewReset(const std::string& group, const std::string& topic,
                                                               const ResetOffset& reset) = 0;

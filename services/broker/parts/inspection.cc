@@ -14,8 +14,10 @@
 #include "services/broker/base/retry_topics.h"
 #include "services/broker/base/store_times.h"
 #include "services/broker/groups/backlog.h"
+#include "services/broker/groups/busiest_keys.h"
 #include "services/broker/groups/starts/group_start.h"
 #include "services/broker/members/member_differences.h"
+#include "services/broker/parts/lag_facts.h"
 #include "services/broker/state/message_ttl.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -94,6 +96,10 @@ class ShardInspector final : public Inspector {
   }
 
   int64_t Delayed() override { return context_.state.held().counts().timers; }
+
+  void BusiestKeys(const std::string& group, Done<std::vector<KeyBacklog>> done) override {
+    FindBusiestKeys(context_, consumers_, group, std::move(done));
+  }
 
   absl::StatusOr<std::vector<QueueMove>> PreviewReset(const std::string& group_name, const std::string& topic_name,
                                                       const ResetOffset& reset) override {
@@ -178,7 +184,7 @@ class ShardInspector final : public Inspector {
     });
     if (detail == Detail::kAll) {
       AddConsumers(row, by_topic);
-      AddReaders(group, by_topic);
+      AddWorkers(group, by_topic);
       Differences differences = DifferencesOf(group, consumers_, members_, clients_, client_ids_);
       row.differences = std::move(differences.sentences);
       for (auto& [topic, reading] : by_topic)
@@ -257,6 +263,8 @@ class ShardInspector final : public Inspector {
   Reading ReadingOf(Subscription& subscription, Detail detail) {
     Reading reading{.topic = subscription.topic_name(), .done = DoneBy(subscription), .client = subscription.id};
     reading.selects_channels = subscription.channels() != nullptr;
+    reading.is_broadcast = subscription.instance != nullptr;
+    reading.queues = static_cast<int32_t>(subscription.topic->queues.size());
     reading.lag = reading.waiting_retry = RetriesNotDue(context_, *subscription.topic);
     for (const auto& queue : subscription.queues()) {
       GroupQueue& progress = queue->progress;
@@ -264,6 +272,7 @@ class ShardInspector final : public Inspector {
       reading.lag += lag;
       reading.in_flight += progress.out();
       reading.waiting_retry += queue->WaitingForRetry();
+      if (lag > 0) ++reading.busy_queues;
       if (const OrderedQueue* ordered = progress.ordered())
         reading.waiting_in_order += ordered->waiting() + ordered->flights() - ordered->lines() +
                                     ordered->WaitingFromFront(queue->queue.counters.next);
@@ -273,6 +282,9 @@ class ShardInspector final : public Inspector {
     AddRetries(subscription, reading);
     if (detail == Detail::kCounters) return reading;
     reading.has_no_member = HasNoMember(subscription);
+    const Suspects::Outlook suspects = subscription.suspects.OutlookAt(context_.NowMs());
+    reading.suspects = suspects.messages;
+    reading.suspects_need = suspects.time_left;
     AddMissed(subscription, reading);
     reading.has_expired =
         reading.oldest && ExpiredByTopic(subscription.topic->definition, absl::ToUnixMillis(*reading.oldest),
@@ -403,30 +415,8 @@ class ShardInspector final : public Inspector {
     }
   }
 
-  bool NoFilterTakes(const SubscribedQueue& queue, int64_t offset) const {
-    const Takers& takers = queue.subscription.takers;
-    if (!takers.MaySkip()) return false;
-    const auto entry = context_.state.index().Read(queue.queue.id, offset, offset + 1, 1);
-    return entry.ok() && !entry->empty() && takers.AllRefuse({.tag_hash = entry->front().tag_hash});
-  }
-
-  // What a classic member's filter has passed over stays open until that member saves its offset, but waits for
-  // nobody. Returns the offset after such messages. If the member has fetched several since, it is one of those.
   int64_t FirstWaitingIn(const SubscribedQueue& queue) const {
-    int64_t passed = queue.progress.first_open();
-    const auto member = member_queues_.BorrowerOf(queue);
-    // An earlier leader has left no note of what it passed over.
-    const auto is_passed = [&](int64_t offset) {
-      return queue.progress.WasPassedOver(offset) || (member && NoFilterTakes(queue, offset));
-    };
-    if (!is_passed(passed)) return passed;
-    const bool has_fetched = member && member->fetched_to > passed && !is_passed(member->fetched_to - 1);
-    int64_t waiting = has_fetched ? member->fetched_to - 1 : queue.queue.counters.next;
-    while (waiting - passed > 1) {
-      const int64_t middle = passed + (waiting - passed) / 2;
-      (is_passed(middle) ? passed : waiting) = middle;
-    }
-    return waiting;
+    return broker::FirstWaitingIn(context_.state, member_queues_, queue);
   }
 
   void LookAtOldest(const SubscribedQueue& subscribed, Reading& reading) {
@@ -435,8 +425,7 @@ class ShardInspector final : public Inspector {
     const int64_t offset = FirstWaitingIn(subscribed);
     const std::optional<absl::Time> stored = store_times_.At(queue, offset);
     if (!stored) return;
-    const ChannelQueue* const channels = subscribed.progress.channels();
-    const absl::Time since = channels == nullptr ? *stored : std::max(*stored, channels->FirstOpenSince());
+    const absl::Time since = WaitingSince(subscribed, *stored);
     reading.oldest = std::min(reading.oldest.value_or(since), since);
     const Flight* flight = progress.Find(offset);
     if (flight == nullptr || flight->attempt == 0 || (reading.obstacle && reading.obstacle->stored <= *stored)) return;
@@ -473,25 +462,40 @@ class ShardInspector final : public Inspector {
     }
   }
 
-  void AddReaders(const Group& group, Readings& by_topic) {
-    constexpr size_t kMostReaders = 4;
+  void AddWorkers(const Group& group, Readings& by_topic) {
     if (std::ranges::none_of(by_topic, [](const auto& each) { return each.second.lag > 0; })) return;
+    const std::string& name = group.definition.name;
+    const absl::btree_set<std::string>& receivers = consumers_of_[name];
     for (auto& [topic, client_id] : broker::ReadersOf(group, consumers_, members_, clients_)) {
       const auto found = by_topic.find(topic);
-      if (found != by_topic.end() && found->second.lag > 0 && found->second.readers.size() < kMostReaders &&
-          IsConnected(group.definition.name, client_id))
-        found->second.readers.push_back(std::move(client_id));
+      if (found == by_topic.end() || found->second.lag == 0) continue;
+      common::CountVisits(1);
+      const bool receives = receivers.contains(client_id);  // A member that pops is a receiver too.
+      if (receives || members_.Find(name, client_id) != nullptr)
+        found->second.workers.push_back({.client_id = std::move(client_id), .owns_queues = !receives});
+    }
+    for (auto& [topic, reading] : by_topic) AddWorkOfWorkers(reading);
+  }
+
+  static void AddWorkOfWorkers(Reading& reading) {
+    for (const Front& front : reading.fronts) {
+      const std::string& id = front.kind == Front::Kind::kUnread ? front.last_reader : front.message.client_id;
+      const auto worker = std::ranges::lower_bound(reading.workers, id, {}, &Worker::client_id);
+      if (worker == reading.workers.end() || worker->client_id != id) continue;
+      if (front.kind == Front::Kind::kHeld) {
+        worker->holds += front.messages;
+      } else {
+        ++worker->busy_queues;
+      }
     }
   }
 
   void CountDeadLetters(GroupRow& row) {
     const Topic* topic = context_.state.FindTopic(index::DeadLetterTopicOf(row.name));
     if (topic == nullptr) return;
-    row.dead_letters = row.waiting_dead_letters = RowOf(*topic).messages;
-    consumers_.ForEachOfTopic(topic->definition.topic_id, [&](Subscription& reader) {
-      if (IsRedriveGroup(reader.group_name()))
-        row.waiting_dead_letters = std::min(row.waiting_dead_letters, ReadingOf(reader, Detail::kCounters).lag);
-    });
+    const DeadLetterCounts counts = CountDeadLettersIn(*topic, consumers_);
+    row.dead_letters = counts.stored;
+    row.waiting_dead_letters = counts.waiting;
   }
 
   // `subscription` is null if the group has no progress in the topic yet.

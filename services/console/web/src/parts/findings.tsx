@@ -4,6 +4,7 @@ import type { ReactNode } from "react";
 import { span } from "../format";
 import { linkTo } from "../route";
 import { t } from "../text";
+import { limits } from "../text/limits";
 import { Notice, State, type Tone } from "./states";
 
 const tones = {
@@ -23,7 +24,11 @@ function wordsOf(finding: Finding) {
   const words = t.findings[finding.code];
   if (!words) return [finding.text, finding.remedy];
   const names = Object.entries(t.namesInFindings).flatMap(([name, sentence]) => (values[name] ? [sentence] : []));
-  return [[words[0], ...names].join(" "), words[1]].map(fill);
+  const [limit, advice] = limits[values.limit ?? ""] ?? [];
+  return [
+    [words[0], ...names, limit],
+    [words[1], advice],
+  ].map((sentences) => fill(sentences.filter(Boolean).join(" ")));
 }
 
 const withCode = (text = "") =>
