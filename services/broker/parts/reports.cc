@@ -170,7 +170,7 @@ bool IsDescribed(const Subscription* place) { return place != nullptr && place->
 std::vector<const Subscription*> DescribedPlaces(Consumers& consumers, const std::string& group) {
   std::vector<const Subscription*> places;
   for (const uint64_t id : consumers.IdsOfGroup(group)) {
-    if (const Subscription* const place = consumers.Find(id); IsDescribed(place)) places.push_back(place);
+    if (const Subscription* const place = consumers.Peek(id); IsDescribed(place)) places.push_back(place);
   }
   std::ranges::sort(places, {}, [](const Subscription* place) {
     const std::string_view client = place->instance == nullptr ? std::string_view() : place->instance->client_id;
