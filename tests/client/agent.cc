@@ -4,7 +4,7 @@
 //              `streams`, `ask_again_ms`, `client_id`, `provided` (the credentials can change);
 //              a producer: `balancer`, `weights`, `timeout_ms`, `avoid_ms`, `failover_ms`, `compress`;
 //              push: `ledger_lease_ms`,
-//              `close_in_listener` (with `hold`), `checks_held`, `threads`, `prefetch`; the kind `pull`
+//              `close_in_listener` (with `hold`), `checks_held`, `prefetch`; the kind `pull`
 //   send       `ttl_ms`, `message_id`, `channel`
 //   send_all   `messages` asynchronously, `window` at a time; answers with `results`
 //   dead_letter, queues, assign, poll, seek, offsets, commit
@@ -236,6 +236,7 @@ class Client {
     const bool fails = message.attempt <= start_.value("fail_attempts", 0) ||
                        (!message.tag.empty() && message.tag == Text(start_, "fail_tag"));
     Report(message, fails);
+    if (!message.tag.empty() && message.tag == Text(start_, "exit_tag")) std::_Exit(1);
     std::this_thread::sleep_for(work_.load());
     if (start_.value("hold", false)) WaitUntil([this] { return released_.load(); });
     if (start_.value("checks_held", false) && !PushConsumer::CheckHeld(message).ok()) return Outcome::kRetry;

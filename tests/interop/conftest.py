@@ -29,7 +29,7 @@ from context import AgentPool, Context  # noqa: E402
 from report import LOGS, ROOT, Case, Report, Skip, command_line, logs_of_run  # noqa: E402
 from scenario import SCENARIOS, Scenario  # noqa: E402
 import channel_scenarios, closing_scenarios, ecosystem_scenarios, remedy_scenarios, retry_scenarios, rolling_scenarios, signing_in_scenarios, token_scenarios, zone_scenarios  # noqa: E402,F401  pylint: disable=unused-import
-import http_scenarios, ledger_scenarios, memory_scenarios, promise_scenarios, sink_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
+import fair_scenarios, http_scenarios, job_scenarios, ledger_scenarios, memory_scenarios, promise_scenarios, sink_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 import classic_cluster_scenarios, classic_consuming_scenarios, classic_scenarios, classic_tool_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 import dead_machine_scenarios, definition_scenarios, deleted_topic_scenarios, fixture_scenarios, machine_scenarios, migration_scenarios, mirror_scenarios, operator_scenarios, spring_scenarios, stream_scenarios  # noqa: E402,E401,F401  pylint: disable=unused-import
 from year import life  # noqa: E402
@@ -37,6 +37,7 @@ from year import life  # noqa: E402
 LANGUAGES = ["java", "go", "node", "python", "cpp"]
 CLASSIC_LANGUAGES = ["java-classic", "java-classic-4", "go-classic", "spring"]  # clients of RocketMQ's older protocol, in scenarios of their own
 LONG_LANGUAGES = ["rust"]
+PROGRAMS = ["exec", "http"]  # `fulmarctl receive --exec` and callers of the HTTP port, which need no agent
 OLDER = {"java": "java-older", "spring": "spring-older"}  # each runs what the gate runs with the newer client, but not in the gate
 YEAR = "year"  # in the place of a mode; each year draws its own
 MODES = ["standalone", "split", "gateway", "replicas", "replicas-direct", YEAR]
@@ -112,7 +113,7 @@ class Run:
     def why_not(self, lang, s):
         """The reason why this machine cannot run the scenario, if there is one."""
         needed = lang.split("-") if s.name == "main_job" else [] if lang == TOGETHER else [lang]
-        return next((self.options.missing[one] for one in needed + ["python"] * s.lossy if one not in self.languages), None)
+        return next((self.options.missing[one] for one in needed + ["python"] * s.lossy if one not in (*self.languages, *PROGRAMS)), None)
 
     def unit(self, lang, s):
         if reason := self.why_not(lang, s):
@@ -249,13 +250,13 @@ def pytest_cmdline_main(config):
         return None
     if getattr(options, "numprocesses", None):  # xdist would run the cases without Run.run(), which prepares their servers and ends their agents
         raise pytest.UsageError("scenarios run in threads, not in workers of xdist: use --parallel instead of -n")
-    every = LANGUAGES + CLASSIC_LANGUAGES + [*OLDER.values()] + LONG_LANGUAGES
+    every = LANGUAGES + CLASSIC_LANGUAGES + PROGRAMS + [*OLDER.values()] + LONG_LANGUAGES
     if options.list:
         for s in SCENARIOS:
             print(f"{s.name:45} {'together' if s.together else ' '.join(l for l in every if l in languages_of(s)):25} {s.run.__doc__}")
         print(f"{'main_job':45} {'pairs of languages':25} {main_job.__doc__.splitlines()[0]} ...")
         return 0
-    named = options.lang.split(",") if options.lang else every if options.long else LANGUAGES + CLASSIC_LANGUAGES + [*OLDER.values()] * (not options.gate)
+    named = options.lang.split(",") if options.lang else every if options.long else LANGUAGES + CLASSIC_LANGUAGES + PROGRAMS + [*OLDER.values()] * (not options.gate)
     options.languages = [lang for lang in every if lang in named and (options.mode != [YEAR] or lang in life.LANGUAGES)]
     known = {s.name for s in SCENARIOS} | {"main_job"}
     unknown = (set(named) - set(every)) | (set(options.scenario or []) - known)
@@ -265,7 +266,7 @@ def pytest_cmdline_main(config):
     (LOGS / "interop").mkdir(parents=True, exist_ok=True)
     print("installing the official clients (the first time takes a minute)", flush=True)
     # Python's gRPC also carries the relay.
-    options.installed, options.missing = install.install_all(sorted({*options.languages, "python"} - {"cpp"}), ROOT / "build" / "interop", LOGS / "interop")
+    options.installed, options.missing = install.install_all(sorted({*options.languages, "python"} - {"cpp", *PROGRAMS}), ROOT / "build" / "interop", LOGS / "interop")
     for lang, reason in options.missing.items():
         print(f"{lang} cannot be tested here: {reason}")
     return int(bool(options.missing)) if options.install_only else None

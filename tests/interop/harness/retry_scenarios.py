@@ -1,11 +1,9 @@
-"""Failed messages that the server cannot take back, that change the kind of their consumer, or that kill it."""
-
-import time
+"""Failed messages that the server cannot take back, or that change the kind of their consumer."""
 
 from classic_cluster_scenarios import await_replicas
 from classic_consuming_scenarios import listen, send_some
 from classic_scenarios import PATIENCE, READER
-from context import SECONDS, check, has_all, ids, wait_until
+from context import SECONDS, check, has_all, wait_until
 from scenario import scenario
 
 FULL_DISK = ["--broker.disk.refuse_bytes=1000000GiB", "--broker.disk.warn_bytes=1000000GiB"]
@@ -15,40 +13,10 @@ def lag_of(c, group):
     return c.cluster.control("group", "describe", group)["lag"]
 
 
-def dead_letters_of(c, group):
-    """What `dlq list` prints, as text."""
-    return str(c.cluster.control("dlq", "list", group))
-
-
 def check_all_succeed(push, sent):
     seen, came = push.wait(lambda seen: has_all(sent)([one for one in seen if not one.fails]), 2 * PATIENCE)
     failures = sum(one.fails for one in seen)
     check(came, f"messages that failed did not come again: {failures} failures, {len(seen) - failures} successes")
-
-
-@scenario({"python"}, standalone=True, long=True)
-def a_message_that_kills_takes_no_other_with_it(c):
-    """One message ends the process each time. Its 100 neighbours survive that, and a kill for another reason too."""
-    topic, group = c.topic(queues=1), c.group(max_attempts=3)
-    producer = c.producer(topic)
-    killer = c.send(producer, topic, tag="kills")
-    good = [c.send(producer, topic) for _ in range(100)]
-    lives, was_killed, deadline = [], False, time.monotonic() + 400
-
-    while not lives or lag_of(c, group) > 0:
-        check(time.monotonic() < deadline, f"messages are left after {len(lives)} lives of the consumer")
-        if not lives or lives[-1].agent.process.poll() is not None:
-            lives.append(c.push(group, topic, agent=c.own_agent(), exit_tag="kills", work_ms=1000))
-        if len(lives) == 4 and not was_killed and lives[-1].deliveries():
-            lives[-1].agent.kill()
-            was_killed = True
-        time.sleep(1)
-
-    dead, seen = dead_letters_of(c, group), [one for life in lives for one in life.deliveries()]
-    check(not [one for one in ids(good) if one in dead], f"good messages are dead letters: {dead}")
-    check(killer.message_id in dead and has_all(good)(seen), "a message is neither consumed nor a dead letter")
-    crashes = ids(seen).count(killer.message_id)
-    check(crashes == 3, f"it caused {crashes} crashes")
 
 
 @scenario({"go-classic"}, standalone=True, own_server=True)

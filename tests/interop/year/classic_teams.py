@@ -1,11 +1,10 @@
 """Teams that use the classic Java client in other ways than with a push consumer of a clustering group."""
 
-import json
 import re
 import time
 
-import rocketmq
 from context import check
+from jobs import choose_pop
 
 from . import steps
 from .simple_team import Poller
@@ -13,7 +12,6 @@ from .team import Team
 from .traffic import TAGS, Traffic
 
 LANGUAGE = "java-classic"
-SET_MESSAGE_REQUEST_MODE = 401
 OPENS_SECONDS = 90  # docs/scaling.md says 70
 
 
@@ -75,8 +73,7 @@ class PopTeam(ClassicTeam):
 
     def start_member(self, **options):
         if not self.listeners:
-            mode = json.dumps({"topic": self.topic, "consumerGroup": self.group, "mode": "POP"})
-            rocketmq.ask(self.site.entrance(), SET_MESSAGE_REQUEST_MODE, mode.encode())
+            choose_pop(self.site.entrance(), self.group, self.topic)
         return super().start_member(pop=True, **options)
 
 

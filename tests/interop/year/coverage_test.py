@@ -13,7 +13,7 @@ RUNNERS = {"command", "offline", "run", "ask"}  # the methods that take the word
 REASONS = {
     "it changes nothing in a cluster": """
         topic groups, topic top, group list, group top, subscription list, channel list, client list, message get, message find,
-        message trace, ledger get, dlq export, transaction list, cluster check, cluster history,
+        message trace, ledger get, transaction list, cluster check, cluster history,
         cluster access, doctor, acl show, acl ask, acl explain, acl new-user, support-bundle, completion, config, health,
         backup list, backup verify, check-bucket, self-test, mirror check, mirror status""",
     "it changes only what a server logs": "log-level",

@@ -15,6 +15,7 @@ PARTS = ("acknowledged", "waiting", "filtered", "skipped", "dead", "handedBack",
 NO_CAUSES = {"stalled", "too_slow", "behind", "falling_behind", "catching_up", "measuring", "untracked"}
 # The problems of a group that holds messages beyond the retention.
 OVERDUE = ("backlog_overdue", "absent_consumer_overdue", "broadcaster_overdue")
+NEXT_DELIVERIES = 100  # A quiet tenant's message is among so many.
 STALL_SECONDS = 45  # clients ask for routes and send heartbeats every 30 s
 HIDDEN_SECONDS = 15  # a classic consumer's failure is in no lag while it waits for its retry
 LONGEST_SECONDS = 300  # twice the two minutes for which a filter can hold a group up, and a stall
@@ -182,6 +183,23 @@ class Stall:
         if now - max(self.began, back_since) > LONGEST_SECONDS:
             return f"nothing has helped in {LONGEST_SECONDS} s, and `group why` says {causes}"
         return None
+
+
+def starved(processed, flood, quiet):
+    """What is wrong with this order, if the quiet tenants' messages were stored behind the flood of a busy one."""
+    order = list(dict.fromkeys(number for number in processed if number in flood or number in quiet))
+    late = {number: order.index(number) for number in sorted(quiet) if order.index(number) >= NEXT_DELIVERIES}
+    return [f"message {number} of a quiet tenant came after {place} others" for number, place in late.items()]
+
+
+def misjudged(dead, killer, crashes, most_crashes):
+    """What is wrong with these dead letters, after the message `killer` has ended so many consumers."""
+    innocent = sorted(set(dead) - {killer})
+    return (
+        [f"innocent messages have used up their attempts: {some(innocent)}"] * bool(innocent)
+        + [f"the message {killer} kills its consumers, but is no dead letter"] * (killer not in dead)
+        + [f"the message {killer} has ended {crashes} consumers"] * (crashes > most_crashes)
+    )
 
 
 def unreported(health, group):

@@ -5,6 +5,7 @@ import unittest
 from judge import (
     HIDDEN_SECONDS,
     LONGEST_SECONDS,
+    NEXT_DELIVERIES,
     OVERDUE,
     PARTS,
     STALL_SECONDS,
@@ -12,6 +13,8 @@ from judge import (
     Sent,
     Stall,
     misdirected,
+    misjudged,
+    starved,
     unreported,
 )
 
@@ -28,6 +31,19 @@ def complaints(judge):
 
 def balance(**parts):
     return [{"topic": "t", "offered": sum(parts.values()), **dict.fromkeys(PARTS, 0), **parts}]
+
+
+class JobsTest(unittest.TestCase):
+    def test_a_starved_tenant_is_found(self):
+        flood, others = range(NEXT_DELIVERIES), range(1000, 2000)
+        self.assertEqual(starved([*others, *flood[1:], *flood[1:], 500, 0, 500], flood, {500}), [])
+        self.assertIn("message 500 of a quiet tenant", "".join(starved([*flood, 500], flood, {500})))
+
+    def test_only_the_killing_message_may_die(self):
+        self.assertEqual(misjudged([7], 7, 5, 5), [])
+        self.assertIn("used up their attempts: 8", "".join(misjudged([7, 8], 7, 5, 5)))
+        self.assertIn("no dead letter", "".join(misjudged([], 7, 5, 5)))
+        self.assertIn("has ended 6", "".join(misjudged([7], 7, 6, 5)))
 
 
 class DeliveriesTest(unittest.TestCase):

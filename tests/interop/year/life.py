@@ -19,6 +19,7 @@ from . import (
     emergencies,
     held_team,
     holidays,
+    job_team,
     newcomers,
     remedies,
     simple_team,
@@ -44,7 +45,7 @@ def deal(chance, long, is_final, cures):
     return {language: [steps.begin, *deck[place :: len(LANGUAGES)]] for place, language in enumerate(LANGUAGES)}
 
 
-def draw_guests(site, languages, seed, takes_all):
+def draw_guests(site, languages, seed, takes_all, is_final):
     """The teams with other kinds of clients, as far as their language takes part and the programs are new enough.
 
     A short year has the channels, one team of workers, and one of the rest.
@@ -64,6 +65,8 @@ def draw_guests(site, languages, seed, takes_all):
     others = (
         [*classic_teams.KINDS, held_team.HeldTeam, simple_team.SimpleTeam, cache_team.CacheTeam] if has_java else []
     )
+    if is_final and {*job_team.LANGUAGES} <= set(languages) and "--fair-key" in site.run("--help-all").stdout:
+        others.append(job_team.JobTeam)
     return guests + [kind(site, seed) for kind in some(others, "guest")]
 
 
@@ -146,7 +149,7 @@ def live(seed, options, languages, pool, folder, clusters, has_own_world):
     site = Site(cluster, pool, grace_seconds=60 if is_patient else 2)
     can_undelete = "undelete" in site.run("topic", "--help").stdout
     dealt = deal(chance, options.long, is_final, remedies.STEPS * can_undelete)
-    guests = draw_guests(site, languages, seed, options.long or options.team)
+    guests = draw_guests(site, languages, seed, options.long or options.team, is_final)
     dealt |= {team.name: team.draw_steps(options.long) for team in guests}
     hosts = [Team(site, language, seed) for language in languages]
     plans = holidays.deal(hosts, guests, options.long, random.Random(f"{seed}/holidays"))

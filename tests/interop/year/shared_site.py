@@ -8,6 +8,7 @@ import time
 import launcher
 from agent import AgentError
 from context import SECONDS, check
+from workers import UNAVAILABLE
 
 from .clock import Clock
 from .judge import OVERDUE
@@ -15,7 +16,6 @@ from .judge import OVERDUE
 JAVA = {"java", "java-classic"}
 # The retention has its default limits, but files are small, and it looks at them often.
 BROKER_SETTINGS = {"log": {"segment_bytes": "1MiB"}, "retention": {"check_interval": "1s"}}
-UNAVAILABLE = 5  # an exit code of fulmarctl
 
 
 class Site:

@@ -36,7 +36,7 @@ def declare(team, topic):
 
 def found_group(team, declared):
     """Starts the group, its traffic and its members. A declared one has a backlog first, at which somebody may look."""
-    team.command("group", "create", team.group, "--retry-delays", "1s")
+    team.command("group", "create", team.group, "--retry-delays", "1s", *team.group_settings)
     for topic in team.reads if declared else ():
         declare(team, topic)
     team.traffic.start()

@@ -29,7 +29,7 @@ class Team:
     traffic_kind = Traffic
     size = MEMBERS
     topic_type = None  # if its order does not decide that
-    topic_settings = ()
+    topic_settings = group_settings = ()
     holds_messages = True  # its subscription does that while no member runs
 
     def __init__(self, site, language, seed, name=None, is_ordered=None):
@@ -79,7 +79,7 @@ class Team:
         return self.start_listener(subscriptions, **options)
 
     def start_listener(self, subscriptions, **options):
-        options |= {"work_ms": SLOW_MS} if self.is_slow else {}
+        options = ({"work_ms": SLOW_MS} if self.is_slow else {}) | options
         return self.join(self.site.start(PushConsumer, self.language, self.group, subscriptions, **options), options)
 
     def join(self, member, options=""):

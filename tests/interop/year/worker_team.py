@@ -1,8 +1,9 @@
 """A team without a client library. It sends over HTTP, and its members are HTTP callers or shell workers."""
 
+from workers import HttpProducer, HttpWorker, ShellWorker
+
 from . import steps
 from .team import Team, expression
-from .workers import HttpProducer, HttpWorker, ShellWorker
 
 KINDS = ["http", "exec"]
 

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -41,6 +42,8 @@ type request struct {
 	FailTag          string            `json:"fail_tag"`
 	Hold             bool              `json:"hold"`
 	HoldTag          string            `json:"hold_tag"`
+	ExitTag          string            `json:"exit_tag"`
+	Threads          int32             `json:"threads"`
 	WorkMs           int64             `json:"work_ms"`
 	PauseMs          int64             `json:"pause_ms"`
 	Lite             bool              `json:"lite"`
@@ -183,6 +186,9 @@ func (a *agent) start(r request) error {
 			rmq.WithPushMessageListener(&rmq.FuncMessageListener{Consume: func(view *rmq.MessageView) rmq.ConsumerResult {
 				fails := view.GetDeliveryAttempt() <= r.FailAttempts || view.GetTag() != nil && *view.GetTag() == r.FailTag
 				a.write(map[string]any{"event": "delivery", "client": r.Client, "fails": fails, "message": describe(view)})
+				if r.ExitTag != "" && view.GetTag() != nil && *view.GetTag() == r.ExitTag {
+					os.Exit(1)
+				}
 				time.Sleep(time.Duration(r.WorkMs) * time.Millisecond)
 				if r.PauseMs > 0 {
 					if _, wasPaused := paused.LoadOrStore(view.GetMessageId(), true); !wasPaused {
@@ -232,7 +238,8 @@ func newPushConsumer(r request, config *rmq.Config, subscriptions map[string]*rm
 		topic := slices.Collect(maps.Keys(subscriptions))[0]
 		return rmq.NewLitePushConsumer(config, rmq.NewLitePushConsumerConfig(topic, time.Second), listener)
 	}
-	return rmq.NewPushConsumer(config, rmq.WithPushSubscriptionExpressions(subscriptions), listener)
+	return rmq.NewPushConsumer(config, rmq.WithPushSubscriptionExpressions(subscriptions),
+		rmq.WithPushConsumptionThreadCount(cmp.Or(r.Threads, 20)), listener)
 }
 
 func setTimeout(client any, timeout time.Duration) {

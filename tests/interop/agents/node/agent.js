@@ -5,6 +5,7 @@
 const fs = require('node:fs');
 const path = require('node:path');
 const readline = require('node:readline');
+const { setTimeout: sleep } = require('node:timers/promises');
 
 // The packages are installed outside the source tree; the directory is told by the harness.
 const modules = process.env.INTEROP_NODE_MODULES;
@@ -47,12 +48,29 @@ async function onDelivery(r, view) {
   if (view.corrupted) throw new Error(`corrupted message ${view.messageId}`);
   const fails = view.deliveryAttempt <= (r.fail_attempts ?? 0) || (r.fail_tag !== undefined && view.tag === r.fail_tag);
   write({ event: 'delivery', client: r.client, fails, message: describe(view) });
+  if (r.exit_tag !== undefined && view.tag === r.exit_tag) process.exit(1);
+  if (r.work_ms) await sleep(r.work_ms);
   if (r.pause_ms && !paused.has(view.messageId)) {
     paused.add(view.messageId);
     return rocketmq.ConsumeResultSuspend.of(r.pause_ms);
   }
   if (r.hold || (r.hold_tag !== undefined && view.tag === r.hold_tag)) await holds.get(r.client).promise;
   return fails ? rocketmq.ConsumeResult.FAILURE : rocketmq.ConsumeResult.SUCCESS;
+}
+
+// This client calls its listener for all messages at once, so an application that has few workers lets the calls wait.
+function limited(most, listener) {
+  const waiting = [];
+  let free = most;
+  return async view => {
+    if (--free < 0) await new Promise(resolve => waiting.push(resolve));
+    try {
+      return await listener(view);
+    } finally {
+      ++free;
+      waiting.shift()?.();
+    }
+  };
 }
 
 // Of the answers given at the start the next one for this message; the last one for ever.
@@ -83,7 +101,7 @@ async function start(r) {
     case 'push': {
       let release;
       holds.set(r.client, { promise: new Promise(resolve => { release = resolve; }), release });
-      const options = { ...consumer, messageListener: { consume: view => onDelivery(r, view) } };
+      const options = { ...consumer, messageListener: { consume: limited(r.threads ?? Infinity, view => onDelivery(r, view)) } };
       client = r.lite ? new rocketmq.LitePushConsumerImpl({ ...options, bindTopic: Object.keys(r.subscriptions)[0] }) : new rocketmq.PushConsumer(options);
       break;
     }

@@ -108,7 +108,7 @@ def start(r):
     elif r["kind"] == "simple":
         client = SimpleConsumer(configuration, r["group"], subscriptions, seconds(r["await_ms"]), tls_enable=tls)
     elif r["kind"] == "push":
-        client = PushConsumer(configuration, r["group"], Listener(r), subscriptions, tls_enable=tls)
+        client = PushConsumer(configuration, r["group"], Listener(r), subscriptions, consumption_thread_count=r.get("threads", 20), tls_enable=tls)
     else:
         raise ValueError(f"unknown kind {r['kind']}")
     client.startup()

@@ -19,7 +19,6 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
 import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
@@ -114,8 +113,15 @@ public class ClassicAgent {
     String failTag = start.has("fail_tag") ? start.get("fail_tag").getAsString() : "";
     boolean fails = messages.stream().anyMatch(message -> message.getReconsumeTimes() < failAttempts || failTag.equals(message.getTags()));
     messages.forEach(message -> report(start.get("client").getAsString(), fails, message));
+    if (start.has("exit_tag") && start.get("exit_tag").getAsString().equals(messages.get(0).getTags())) {
+      Runtime.getRuntime().halt(1);
+    }
     if (start.has("work_ms")) {
-      LockSupport.parkNanos(start.get("work_ms").getAsLong() * 1_000_000);
+      try {
+        Thread.sleep(start.get("work_ms").getAsLong());
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+      }
     }
     return !fails;
   }
@@ -226,6 +232,10 @@ public class ClassicAgent {
     if (r.has("pop")) { // Version 4 has neither method.
       DefaultMQPushConsumer.class.getMethod("setClientRebalance", boolean.class).invoke(consumer, false);
       DefaultMQPushConsumer.class.getMethod("setPopInvisibleTime", long.class).invoke(consumer, 10_000L);
+    }
+    if (r.has("threads")) {
+      consumer.setConsumeThreadMin(r.get("threads").getAsInt());
+      consumer.setConsumeThreadMax(r.get("threads").getAsInt());
     }
     // As docs/classic-groups.md says. Otherwise, the client can take a failure during its shutdown for a success.
     if (r.has("fail_tag") || (r.has("fail_attempts") && r.get("fail_attempts").getAsInt() > 0)) {

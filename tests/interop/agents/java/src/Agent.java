@@ -23,7 +23,6 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientConfigurationBuilder;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
@@ -102,8 +101,15 @@ public final class Agent {
     event.addProperty("fails", fails);
     event.add("message", describe(view));
     write(event);
+    if (start.has("exit_tag") && view.getTag().equals(Optional.of(start.get("exit_tag").getAsString()))) {
+      Runtime.getRuntime().halt(1);
+    }
     if (start.has("work_ms")) {
-      LockSupport.parkNanos(start.get("work_ms").getAsLong() * 1_000_000);
+      try {
+        Thread.sleep(start.get("work_ms").getAsLong());
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+      }
     }
     if (start.has("pause_ms") && paused.add(view.getMessageId().toString())) {
       return (ConsumeResult) byName("consumer.ConsumeResultSuspend", null, "of", Duration.ofMillis(start.get("pause_ms").getAsLong()));
@@ -214,6 +220,7 @@ public final class Agent {
       case "push":
         clients.put(name, provider.newPushConsumerBuilder().setClientConfiguration(configuration)
             .setConsumerGroup(r.get("group").getAsString()).setSubscriptionExpressions(subscriptions)
+            .setConsumptionThreadCount(r.has("threads") ? r.get("threads").getAsInt() : 20)
             .setMessageListener(view -> onDelivery(r, view)).build());
         break;
       default:

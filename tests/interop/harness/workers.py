@@ -1,6 +1,6 @@
 """Programs without a client library: callers of the HTTP port, and `fulmarctl receive --exec`.
 
-They have as much of the interface of an agent's clients as the year needs.
+They have as much of the interface of an agent's clients as the year and the scenarios of jobs need.
 """
 
 import base64
@@ -10,6 +10,7 @@ import http.client
 import itertools
 import json
 import shlex
+import signal
 import socket
 import subprocess
 import threading
@@ -17,8 +18,7 @@ import time
 
 from agent import AgentError, Message
 
-from .shared_site import UNAVAILABLE
-
+UNAVAILABLE = 5  # an exit code of fulmarctl
 INVISIBLE = "10s"
 PAUSE_SECONDS = 0.3  # after a call that has failed
 NUMBERS = itertools.count(1)
@@ -129,17 +129,20 @@ class HttpWorker:
 class ShellWorker:
     """Its job runs under `timeout`, which makes a process group of its own, and writes a line for each message."""
 
-    def __init__(self, cluster, group, topic, tags, fail_attempts=0):
+    def __init__(self, cluster, group, topic, tags, fail_attempts=0, threads=2, work_ms=0, exit_tag=None):
         self.name, self.topic, self.fail_attempts = f"shell-worker-{next(NUMBERS)}", topic, fail_attempts
         self._jobs = cluster.directory / f"{self.name}.jobs"
         self._jobs.touch()
         self._is_wanted = True
         job = (
             'read -r number _; echo "$number $MESSAGE_TAG $MESSAGE_ATTEMPT $(date +%s%N)" >>"$0"; '
-            f'[ "$MESSAGE_ATTEMPT" -gt {fail_attempts} ]'
+            + f'[ "$MESSAGE_TAG" != {exit_tag} ] || {{ kill -KILL "$WORKER"; sleep 60; }}; ' * bool(exit_tag)
+            + f"sleep {work_ms / 1000}; " * bool(work_ms)
+            + f'[ "$MESSAGE_ATTEMPT" -gt {fail_attempts} ]'
         )
-        command = [cluster.binaries / "fulmarctl", "--endpoint", ",".join(cluster.endpoints), "receive", topic]
-        command += ["--group", group, "--tag", tags, "--follow", "--parallel", "2"]
+        command = ["sh", "-c", 'WORKER=$$ exec "$@"', "sh"]
+        command += [cluster.binaries / "fulmarctl", "--endpoint", ",".join(cluster.endpoints), "receive", topic]
+        command += ["--group", group, "--tag", tags, "--follow", "--parallel", str(threads)]
         command += ["--exec", shlex.join(["timeout", "60", "sh", "-c", job, str(self._jobs)])]
         self._command, self._log = command, cluster.directory / f"{self.name}.log"
         self._start()
@@ -157,6 +160,9 @@ class ShellWorker:
             seen(number.encode(), self.topic, tag, int(attempt), int(ns) / 1e6, int(attempt) <= self.fail_attempts)
             for number, tag, attempt, ns in lines
         ]
+
+    def has_crashed(self):
+        return self._process.poll() == -signal.SIGKILL
 
     def stop(self):
         self._is_wanted = False
