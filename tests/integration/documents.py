@@ -47,6 +47,14 @@ def _(context):
     run_page(context, context.server(), "transactions.md", f"{context.bin}:{os.environ['PATH']}")
 
 
+@case("docs/jobs.md: every block can be pasted, and prints what the page says")
+def _(context):
+    run_page(context, context.server(), "jobs.md", f"{context.bin}:{os.environ['PATH']}")
+
+    page, served = (ROOT / "docs" / "jobs.md").read_text(), (ROOT / "docs" / "metrics.md").read_text()
+    check(not (unknown := [name for name in re.findall(r"\bfulmar_\w+", page) if f"`{name}`" not in served]), unknown)
+
+
 @case("docs/grpcurl.md has a call of every RPC that is served", gate=True)
 def _(context):
     page = (ROOT / "docs" / "grpcurl.md").read_text()
