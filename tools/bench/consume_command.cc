@@ -28,7 +28,7 @@ struct ConsumeOptions {
   std::string endpoint = "127.0.0.1:8081", via = "official", topic, group, tag = "*", sql, outcome = "ack";
   int64_t messages = 0;
   int batch = 32, callers = 4;
-  bool ledger = false;
+  bool ledger = false, push = false;
   absl::Duration patience = absl::Seconds(30);
 };
 
@@ -119,6 +119,10 @@ absl::Status SettleOfficially(const ConsumeOptions& options, Caller caller, cons
 absl::Status ConsumeOfficially(const ConsumeOptions& options, Caller caller, ConsumeTally& tally) {
   auto request = ReceiveRequest(options.topic, options.group, options.batch, kConsumeWait, kConsumeInvisible);
   PutFilter(options, *request.mutable_filter_expression());
+  if (options.push) {
+    request.set_auto_renew(true);
+    request.clear_invisible_duration();
+  }
   while (tally.WantsMore()) {
     BlockingCall call(caller, kReceiveMessage, request.SerializeAsString());
     Delivered messages;
@@ -223,6 +227,7 @@ void AddConsumeCommand(CLI::App& app, Invocation& invocation) {
   add("--tag", options->tag, "Only these tags");
   add("--sql", options->sql, "Only messages that match this expression")->excludes("--tag");
   command->add_flag("--ledger", options->ledger, "Begin and complete each message in the ledger");
+  command->add_flag("--push", options->push, "With --via official: receive as a push consumer does");
   add("--batch", options->batch, "Messages asked for at once")->check(CLI::Range(1, 1024));
   add("--callers", options->callers, "Members of the group, which are the clients of `fill --clients`")
       ->check(CLI::Range(1, 1000));

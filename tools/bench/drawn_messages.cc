@@ -50,6 +50,7 @@ client::Message DrawnMessages::operator[](int64_t number) const {
     message.tag = absl::StrCat("tag-", number % 1000);
     message.properties = {{"n", absl::StrCat(number)}, {"lot", absl::StrCat(number % 1000)}};
   }
+  if (options_.tenants > 0) message.properties["tenant"] = name_among("tenant-", options_.tenants);
   if (options_.type == "fifo") message.message_group = name_among("order-", options_.message_groups);
   if (options_.type == "lite") message.channel = name_among("chat-", options_.message_groups);
   if (options_.type == "priority") message.priority = static_cast<int>(draw() % 10);

@@ -15,6 +15,7 @@ struct DrawOptions {
   int body_bytes = 200;         // the mean
   int64_t message_groups = 0;   // or channels; 0: each message has its own
   int64_t keys = 0;             // 0: messages have no key
+  int64_t tenants = 0;          // the values of the property "tenant"; 0: messages do not have it
   bool properties = false;
   int64_t delay_ms = 100;  // from the moment when a delayed message is drawn
   int64_t due_at_ms = 0;   // since 1970; unless it is 0, it counts instead

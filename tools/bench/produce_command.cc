@@ -221,6 +221,8 @@ void AddProduceCommand(CLI::App& app, Invocation& invocation) {
   add("--message-groups", options->message_groups, "With --type fifo or lite: how many; 0: one for each message")
       ->check(CLI::NonNegativeNumber);
   add("--keys", options->keys, "Give each message one of so many keys")->check(CLI::NonNegativeNumber);
+  add("--tenants", options->tenants, "Give each message the property tenant, with one of so many values")
+      ->check(CLI::NonNegativeNumber);
   command->add_flag("--properties", options->properties,
                     "Message N gets the tag tag-L and the properties n=N and lot=L, where L is N modulo 1,000");
   add("--delay-ms", options->delay_ms, "With --type delay: from the send to the delivery time");

@@ -1,7 +1,7 @@
-"""The parts of tools/bench/features. They use the servers and clients of the integration tests."""
+"""The parts of tools/bench/features. They use the servers and clients of the tests."""
 
 import sys
 
 from turns.processes import ROOT
 
-sys.path.append(str(ROOT / "tests" / "integration"))
+sys.path += [str(ROOT / "tests" / folder) for folder in ("integration", "", "interop/harness")]

@@ -6,6 +6,7 @@ A feature is a section, as PAGE#ANCHOR, or a command of fulmarctl. A star stands
 REASONS = {
     "It shows or configures programs that use features with rows of their own.": """
         programs#*, clients#*, testing#*, deploy#*, production#*, operations#*,
+        jobs#autoscaling, jobs#a-canary-consumer,
         cpp-client#installing, cpp-client#errors-threads-and-closing, cpp-client#connections, cpp-client#limits,
         http-messages#how-json-is-read, http-messages#types-of-messages, http-messages#php, http-messages#ruby,
         http-messages#the-same-calls-over-grpc, shell#channels, stream#try-it-with-grpcurl, stream#channels,
@@ -31,7 +32,7 @@ REASONS = {
     """,
     "Starting the user's program costs a thousand times as much as the message.": "shell#a-program-for-each-message",
     "It waits for 10 s and more before it does what the rows of waiting retries do.": """
-        subscriptions#when-a-client-falls-silent, retries#messages-that-kill-their-consumer
+        subscriptions#when-a-client-falls-silent
     """,
     "It adds a cost to each call or byte, which tools/bench/tokens and the row tls of tools/bench/versus measure.": """
         signing-in#*, security#*, tokens#*, http-messages#users-tls-and-proxies, transactions#with-users,

@@ -42,7 +42,8 @@ def judged_rows(samples: Samples) -> list[Figures]:
     for name in samples:
         row, base = middle_of(samples[name]), middle_of(samples[base_of(name)])
         keys = [] if problem_of(row) or problem_of(base) else [key for key in COMPARED if key in row]
-        ratios = {key: row[key] / max(base[key], COMPARED[key]) for key in keys}
+        least = COMPARED | {"neighbour_ms": max(COMPARED["neighbour_ms"], row.get("bare_sync_ms", 0))}
+        ratios = {key: row[key] / max(base[key], least[key]) for key in keys}
         rows.append({"name": name, **row, "ratios": ratios, "worst": max(ratios.values(), default=0)})
     return sorted(rows, key=lambda row: -math.inf if "failure" in row else -row["worst"])
 
@@ -53,6 +54,8 @@ def judged_target(target: Target, samples: Samples) -> Figures:
     result: Figures = vars(target) | {"size": ours[0]["size"], "values": []}
     if spoilt := next((one for one in (*ours, *theirs) if problem_of(one)), None):
         return result | {"verdict": "missed" if "failure" in spoilt else "not measured", "note": problem_of(spoilt)}
+    if target.figure not in ours[0]:
+        return result | {"verdict": "not measured", "note": "that client was not chosen, or is not installed"}
     divisors = [one[target.figure] for one in theirs] or [1] * len(ours)
     values = [one[target.figure] / divisor for one, divisor in zip(ours, divisors, strict=True)]
     return result | {"values": values, "verdict": "met" if statistics.median(values) <= target.limit else "missed"}
@@ -74,11 +77,16 @@ def cells_of(row: Figures) -> list[str]:
 
     notes = [f"**failed**: {row['failure']}" if "failure" in row else row.get("skipped") or row.get("step_of")]
     notes.append(row.get("neighbour_refused") and f"{row['neighbour_refused']} of the neighbour's sends failed")
+    notes.append(row.get("election_ms") and f"after {number(row['election_ms'])} ms of elections")
+    if row.get("bare_sync_ms", 0) > COMPARED["neighbour_ms"]:
+        notes.append(f"a bare sync took {number(row['bare_sync_ms'])} ms")
     return [*map(cell, COMPARED), "; ".join(filter(None, notes)).replace("|", "/")]
 
 
 def target_cells(target: Figures) -> list[str]:
-    what = f"CPU time against `{target['against']}`" if target["against"] else UNITS.get(target["figure"], "leaders")
+    what = str(UNITS.get(target["figure"], target["figure"])) + f" against `{target['against']}`" * bool(
+        target["against"]
+    )
     value = with_spread(target["values"]) if target["values"] else ""
     verdict = ": ".join(filter(None, (target["verdict"], target.get("note")))).replace("|", "/")
     return [f"`{target['row']}`", f"{target['size']:,}", what, value, f"{target['limit']:g}", verdict]

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from turns.loads import LOADS, PEERS
 
-from scenes import steps
+from scenes import jobs, steps
 from scenes.stage import Row, Scene, Stage, Step
 from scenes.steps import create, ctl, fill, fulmar, listing, metric, restart, stored, trickle
 from scenes.ways import HALF_HOUR, INTERFACES, Amount, Send, Take, broadcast, part, pop_classic, times, whole
@@ -22,6 +22,8 @@ TENTH = part(10)
 LOT = part(1000)  # how many messages have the lot 0
 HOUR_MS = 3_600_000
 PAIRS = 5
+KEY_COUNTS = (10, 100_000)
+PUSH_INTERFACES = ("official", "library")
 
 # The sections of the manual that describe each interface as such.
 PAGES = {
@@ -474,7 +476,54 @@ def throughput() -> Iterator[Scene]:
         yield from (ours, older) if pair % 2 == 0 else (older, ours)
 
 
+def slow_jobs() -> Iterator[Scene]:
+    """Real clients work side by side. The rows have a figure for each client, and are compared with no other row."""
+    for name, covers, size, step in [
+        ("jobs: two workers join", "jobs#slow-jobs", jobs.JOINED_JOBS, jobs.with_joining_workers),
+        ("jobs: a worker is killed", "retries#messages-that-kill-their-consumer", jobs.KILLED_JOBS, jobs.with_a_kill),
+    ]:
+        yield Scene(size, "clients", [jobs.install_clients, Row(name, covers, [step], base=name, neighbour="")])
+
+
+def tenants() -> Iterator[Scene]:
+    """Groups take turns between the keys of a backlog."""
+    covers, fair, keyed = "jobs#tenants", "--order=fair", "--fair-key=tenant"
+    for key, topic, busy, quiet in [
+        ("message group", "--type=fifo", replace(TINY, type="fifo", message_groups=1), "--message-group=quiet"),
+        ("property", keyed, replace(TINY, tenants=1), "--property=tenant=quiet"),
+    ]:
+        row = Row(f"fair: a quiet {key} behind a busy one", covers, [jobs.find_quiet_key(quiet)], via="fulmarctl")
+        yield Scene(100_000, "stream", [create(topic, fair), busy, row])
+
+    for name, size in [("a backlog", 20_000), ("ten times that backlog", 200_000)]:
+        row = Row(f"fair: {name} is begun", covers, [jobs.begin_backlog], via="fulmarctl", neighbour="")
+        yield Scene(size, "stream", [create(keyed, fair), replace(TINY, tenants=whole), restart(), row])
+
+    for keys in KEY_COUNTS:
+        grouped = Send("fifo", message_groups=keys)
+        scenes = [
+            Scene(200_000, "stream", [create(topic, group), Row(name, covers, [send, Take()], neighbour="")])
+            for name, topic, group, send in [
+                (f"fair: {keys:,} message groups", "--type=fifo", fair, grouped),
+                (f"ordered: {keys:,} message groups", "--type=fifo", "", grouped),
+                (f"fair: {keys:,} tenants", keyed, fair, Send(tenants=keys)),
+            ]
+        ]
+        yield from (*scenes, *reversed(scenes), *scenes)
+
+
+def fast_consumers() -> Iterator[Scene]:
+    """Push consumers do nothing but acknowledge a backlog, so their pace must not hold them back."""
+    for via in PUSH_INTERFACES:
+        row = Row("fast consumers", "", [Take(push=True)], via=via, bad=False, neighbour="")
+        ours = Scene(200_000, "stream", [create(), BULK, row])
+        older = Scene(200_000, "stream", [create(), BULK, named("fast consumers, older", row)], older=True)
+        for pair in range(PAIRS):
+            yield from (ours, older) if pair % 2 == 0 else (older, ours)
+
+
 SCENES = [*usual_days(), *failures(), *floods(), *searches(), *crowds(), *throughput()]
+SCENES += [*slow_jobs(), *tenants(), *fast_consumers()]
 ROWS = {name: row for scene in SCENES for name, row in scene.rows.items()}
 
 
@@ -503,4 +552,21 @@ TARGETS = [
     Target("ordered: three peers lose their leader / stream", 30, figure="step_ms"),
     Target("ordered: three peers lose their leader / stream", 1, figure="leaders"),
     Target("ordered: five groups fail in 512 MiB / stream", 512, figure="memory_mib"),
+    *(Target("jobs: two workers join / clients", 1.2, figure=f"{one}, against the ideal") for one in jobs.CLIENTS),
+    *(Target("jobs: a worker is killed / clients", 1.5, figure=f"{one}, against no kill") for one in jobs.CLIENTS),
+    Target("fair: a quiet message group behind a busy one / fulmarctl", 100, figure="position"),
+    Target("fair: a quiet property behind a busy one / fulmarctl", 100, figure="position"),
+    *(
+        Target(f"fair: {keys:,} {what} / stream", 1.1, f"ordered: {keys:,} message groups / stream")
+        for keys in KEY_COUNTS
+        for what in ("message groups", "tenants")
+    ),
+    Target(
+        "fair: ten times that backlog is begun / fulmarctl", 1.25, "fair: a backlog is begun / fulmarctl", "memory_mib"
+    ),
+    *(
+        Target(f"fast consumers / {via}", 1.03, f"fast consumers, older / {via}", figure)
+        for via in PUSH_INTERFACES
+        for figure in ("cpu_us", "seconds")
+    ),
 ]

@@ -1,6 +1,7 @@
 """The other steps of which scenes are made."""
 
 import contextlib
+import datetime
 import json
 import resource
 import shlex
@@ -247,8 +248,9 @@ def call_a_follower(stage: Stage) -> None:
 
 
 def kill_the_leader(stage: Stage) -> None:
-    """Returns when the latest leader has served for three seconds, and notes how many leaders that took."""
-    before = terms_of(stage, "shard_leads")
+    """Returns when the latest leader has served for three seconds, and notes how many leaders that took.
+    It also notes how long the elections of the shard and the offset service took, which no load changes."""
+    before, killed = terms_of(stage, "shard_leads"), time.time()
     stage.end(before[max(before)], signal.SIGKILL)
 
     def is_settled() -> bool:
@@ -259,6 +261,12 @@ def kill_the_leader(stage: Stage) -> None:
         return max(leaders) == term > max(before)
 
     wait_for(is_settled, 0.25)
+    events = [one for server in stage.running for one in server.events()]
+    times = [(one["event"], datetime.datetime.fromisoformat(one["time"]).timestamp() - killed) for one in events]
+    stage.figures["election_ms"] = 1000 * max(
+        min((after for event, after in times if event == name and after > 0), default=0)
+        for name in ("shard_leads", "offset_service_leads")
+    )
 
 
 def pause(seconds: float) -> Step:

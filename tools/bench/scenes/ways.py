@@ -62,6 +62,7 @@ class Send:
     body_bytes: int = 200
     message_groups: Amount = 0
     keys: Amount = 0
+    tenants: Amount = 0
     properties: bool = False
     delay_ms: int = 0
     due_at_ms: int = 0
@@ -97,6 +98,7 @@ class Take:
     tag: str = ""
     sql: str = ""
     ledger: bool = False
+    push: bool = False
     patience: str = "2m"
     exact: bool = True  # False: fewer messages may come.
 
