@@ -34,8 +34,9 @@ constexpr std::array<uint8_t, kWithCounts + 1> kKnownOfMessage = {0, 7, 7, 31, 3
 constexpr uint32_t kHadConsumerField = 115;
 constexpr int kOutcomeShift = 5;  // no message waits to count as Outcome::kRetried, so three bits are enough
 constexpr uint32_t kFirstOutcomeField = 4, kLinesField = 100, kGenerationField = 101, kStartField = 102, kFailedField = 103, kGroupIdField = 104, kWithoutSessionField = 105;
-constexpr uint32_t kStandingField = 120, kPartField = 121, kWholeAtField = 122;
+constexpr uint32_t kStandingField = 120, kPartField = 121, kWholeAtField = 122, kFairField = 123;
 constexpr uint32_t kSkippedField = 110;
+constexpr uint32_t kSuspicionsField = 130;
 
 void WriteCounts(const QueueCounts& counts, std::string& bytes) {
   wire::Writer out(bytes);
@@ -117,6 +118,7 @@ void WriteBasis(const QueueProgress& progress, std::string& bytes) {
   out.NumberIfSet(kStandingField, static_cast<int64_t>(progress.standing));
   out.NumberIfSet(kPartField, static_cast<int64_t>(progress.part));
   out.NumberIfSet(kWholeAtField, static_cast<int64_t>(progress.whole_at));
+  out.NumberIfSet(kFairField, progress.fair ? 1 : 0);
   if (progress.start) out.Number(kStartField, *progress.start == absl::InfinitePast() ? 0 : Sum(absl::ToUnixMicros(*progress.start), 1));
 }
 
@@ -135,6 +137,21 @@ void ReadFailed(std::string_view bits, std::vector<InFlight>& in_flight) {
   for (size_t i = 0; i < std::min(in_flight.size(), 8 * bits.size()); ++i) in_flight[i].failed = (bits[i / 8] >> i % 8 & 1) != 0;
 }
 
+// One byte for each message in flight, up to the last suspect.
+void WriteSuspicions(const std::vector<InFlight>& in_flight, std::string& bytes) {
+  std::string levels;
+  for (size_t i = 0; i < in_flight.size(); ++i) {
+    if (in_flight[i].suspicion == 0) continue;
+    levels.resize(i + 1);
+    levels.back() = static_cast<char>(in_flight[i].suspicion);
+  }
+  wire::Writer(bytes).BytesIfSet(kSuspicionsField, levels);
+}
+
+void ReadSuspicions(std::string_view levels, std::vector<InFlight>& in_flight) {
+  for (size_t i = 0; i < std::min(in_flight.size(), levels.size()); ++i) in_flight[i].suspicion = static_cast<uint8_t>(levels[i]);
+}
+
 // Those besides the counts. False: they are damaged.
 bool ReadTaggedFields(std::string_view bytes, QueueProgress& progress) {
   for (wire::Reader in(bytes); in.Next();) {
@@ -148,10 +165,12 @@ bool ReadTaggedFields(std::string_view bytes, QueueProgress& progress) {
       progress.part = static_cast<Part>(in.varint());
     }
     if (in.Is(wire::WireType::kVarint) && in.field() == kWholeAtField) progress.whole_at = in.varint();
+    if (in.Is(wire::WireType::kVarint) && in.field() == kFairField) progress.fair = in.varint() != 0;
     if (in.Is(wire::WireType::kVarint) && in.field() == kStartField)
       progress.start = in.varint() == 0 ? absl::InfinitePast() : TimeFromMicros(static_cast<int64_t>(in.varint() - 1));
     if (in.Is(wire::WireType::kBytes) && in.field() == kSkippedField) progress.skipped = in.bytes();
     if (in.Is(wire::WireType::kBytes) && in.field() == kFailedField) ReadFailed(in.bytes(), progress.in_flight);
+    if (in.Is(wire::WireType::kBytes) && in.field() == kSuspicionsField) ReadSuspicions(in.bytes(), progress.in_flight);
     if (!in.Is(wire::WireType::kBytes)) continue;
     ByteReader reader(in.bytes());
     if (in.field() == kWithoutSessionField) progress.without_session = ReadWishes(reader);
@@ -281,6 +300,7 @@ std::string Encode(const QueueProgress& progress) {
   if (progress.counts) WriteBasis(progress, bytes);
   if (progress.counts) wire::Writer(bytes).BytesIfSet(kSkippedField, progress.skipped);
   if (progress.counts) WriteFailed(progress.in_flight, bytes);
+  if (progress.counts) WriteSuspicions(progress.in_flight, bytes);
   if (progress.counts) WriteWithoutSession(progress.without_session, bytes);
   return bytes;
 }
@@ -288,7 +308,9 @@ std::string Encode(const QueueProgress& progress) {
 size_t MaxEncodedBytes(const QueueProgress& progress) {
   constexpr size_t kVarint = 10;
   size_t members = progress.counts ? (kFirstOutcomeField + kOutcomes) * (1 + kVarint) + 4 * (2 + kVarint) + progress.in_flight.size() / 8 + 1 : 0;
+  if (progress.counts && !progress.in_flight.empty()) members += 2 + kVarint + progress.in_flight.size();  // for suspicions
   if (progress.had_consumer) members += 3;
+  if (progress.fair) members += 3;
   if (!progress.skipped.empty()) members += 2 + kVarint + progress.skipped.size();
   for (const MemberWish& member : progress.members) members += 1 + 2 * kVarint + member.expression.size();
   for (const MemberWish& wish : progress.without_session) members += 3 + 4 * kVarint + wish.expression.size();

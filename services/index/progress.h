@@ -33,6 +33,7 @@ struct InFlight {
   uint64_t batch = 0;              // names the receive that it went out with, whose repeat gets it again; 0: none
   Outcome outcome = Outcome::kAcknowledged;  // with `acknowledged`: as what it will count; stored only beside `counts`
   bool failed = false;             // its consumer has given it back, though its handle still counts; stored only beside `counts`
+  uint8_t suspicion = 0;           // that it kills its consumers (broker::Suspicion); stored only beside `counts`
   friend bool operator==(const InFlight&, const InFlight&) = default;
 };
 
@@ -97,6 +98,9 @@ struct QueueProgress {
   Part part = Part::kNone;            // of changes; stored only beside `counts`
   // Stored only beside `counts`. Not 0: this whole copy is an anchor, and its changes count only if they reach this sequence (broker/queue/copy_chain.h).
   uint64_t whole_at = 0;
+  // Stored only beside `counts`. This ordered progress is of a fair group: `lines` are by key and never left out, each
+  // flight has one of its own, and only those of `open` messages have later messages (broker/queue/fair_queue.h).
+  bool fair = false;
   friend bool operator==(const QueueProgress&, const QueueProgress&) = default;
 };
 

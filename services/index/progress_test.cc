@@ -92,6 +92,18 @@ TEST(ProgressTest, TheStandingOfABroadcastClientIsATaggedFieldBesideTheCounts) {
   EXPECT_EQ(DecodeProgress(Encode(progress)).value(), progress);
 }
 
+TEST(ProgressTest, SuspicionsAreATaggedFieldBesideTheCounts) {
+  QueueProgress progress{.group = "g", .topic_id = 7};
+  for (int64_t offset = 0; offset < 20; ++offset) progress.in_flight.push_back({.offset = offset});
+  progress.in_flight[1].suspicion = 64;
+  progress.in_flight[2].suspicion = 5;
+  progress.counts.emplace();
+
+  EXPECT_TRUE(absl::BytesToHexString(Encode(progress)).ends_with("9208" "03" "004005"));
+  EXPECT_EQ(DecodeProgress(Encode(progress)).value(), progress);
+  EXPECT_LE(Encode(progress).size(), MaxEncodedBytes(progress));
+}
+
 TEST(ProgressTest, WhichMessagesHaveFailedIsATaggedFieldBesideTheCounts) {
   QueueProgress progress{.group = "g", .topic_id = 7};
   for (int64_t offset = 0; offset < 20; ++offset) progress.in_flight.push_back({.offset = offset, .attempt = 1, .failed = offset == 1 || offset == 15});

@@ -35,7 +35,7 @@ inline constexpr int64_t kAwaitsStartMs = kLongestPollMs;
 inline constexpr int64_t kNextCallMs = 40'000;
 // The lock of a queue lasts so long.
 inline constexpr int64_t kLockMs = 60'000;
-// A message that may kill its consumers is tried alone for so long. One that kills does it soon.
+// A round of messages that may kill their consumer is tried for so long. One that kills does it soon.
 inline constexpr int64_t kAloneMs = 60'000;
 
 // ---- When a client counts as vanished

@@ -24,18 +24,6 @@ bool AttemptsAreUsedUp(const index::RetryPolicy& policy, int32_t failures, int32
   return failures > client_retries || (by_group && policy.max_attempts != kDefaultRetries + 1);
 }
 
-void Blame(Flight& flight, bool with_others, const index::RetryPolicy& policy) {
-  // One is no proof: the consumer may just have been stopped, or killed by a message of another topic or shard.
-  constexpr uint8_t kLoneTries = 2;
-  if (std::exchange(flight.suspect, true) || flight.ready) return;
-  if (with_others && !flight.alone)
-    flight.lone_tries = kLoneTries;
-  else if (flight.lone_tries > 0)
-    --flight.lone_tries;
-  if (flight.lone_tries > 0)
-    flight.attempt = std::min(flight.attempt, policy.max_attempts - 1);  // it was not the last one
-}
-
 std::string EncodeRetry(ShardContext& context, const MessageView& message, MessageSource source) {
   if (const Topic* const topic = context.state.FindTopic(source.topic)) source.topic_id = topic->definition.topic_id;
   if (const Group* const group = context.state.FindGroup(source.group); group != nullptr && source.topic_id != 0) {

@@ -18,9 +18,6 @@ namespace fulmar::broker {
 // counts as no limit of their own. If both the group and the client have set one, the lower one counts.
 bool AttemptsAreUsedUp(const index::RetryPolicy& policy, int32_t failures, int32_t client_retries = -1);
 
-// Its push consumer has vanished. `with_others`: it may have had other messages, too.
-void Blame(Flight& flight, bool with_others, const index::RetryPolicy& policy);
-
 // The record of a retry for `source.group`. It names the subscription that the group has in `source.topic` now.
 std::string EncodeRetry(ShardContext& context, const MessageView& message, MessageSource source);
 // A retry's topic may have come back from a deletion under another name.

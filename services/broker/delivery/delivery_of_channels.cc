@@ -19,8 +19,13 @@ absl::Status Delivery::CheckReceiveOfChannels(const Group& group, const Topic& t
 void Delivery::ServeChannels(Subscription& subscription) {
   if (channels_.Work(subscription)) Wake(subscription);
   std::vector<ReceiveId> receives;
-  subscription.channels()->members.ForEachWoken(
-      [&](uint64_t client) { return parked_.AddOfSubscriber(subscription.id, client, receives); });
+  subscription.channels()->members.ForEachWoken([&](uint64_t client) {
+    const auto before = std::ssize(receives);
+    parked_.AddOfSubscriber(subscription.id, client, receives);
+    const auto is_aside = [&](ReceiveId id) { return subscription.waiting.IsAside(id); };  // FollowPaces() wakes it.
+    receives.erase(std::remove_if(receives.begin() + before, receives.end(), is_aside), receives.end());
+    return std::ssize(receives) > before;
+  });
   std::ranges::sort(receives);  // Who waits longest comes first.
   int32_t budget = context_.options.scan_budget;
   for (const ReceiveId id : receives) {
@@ -31,9 +36,10 @@ void Delivery::ServeChannels(Subscription& subscription) {
       if (IsOfWholeGroup(verdict.reason)) return;
       continue;
     }
+    if (!FitToMember(subscription, receive)) continue;
     FillFromChannels(subscription, receive, verdict.room, budget);
     if (receive.taken.empty()) {
-      IsBusyWithSuspect(subscription, receive.client);
+      WasKeptBySuspects(subscription, receive.client);
     } else {
       subscription.waiting.Remove(id);
       StartReads(receive);

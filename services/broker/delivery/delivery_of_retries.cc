@@ -10,6 +10,9 @@
 namespace fulmar::broker {
 namespace {
 
+// A member has an allowance of its own in the retry topic, where none of its receives waits to be woken.
+constexpr int64_t kLookForRoomMs = 200;
+
 // Classic members pull the retry topic as it comes, or not at all, so nothing waits for them.
 bool MayReceive(const Takers::Taker& taker) {
   const auto is_classic = [](const Takers::Member& member) { return member.kind == Takers::Member::Kind::kClassic; };
@@ -37,12 +40,11 @@ Delivery::Pass Delivery::FillWithRetries(Subscription& reader, WaitingReceive& r
   Subscription* const retries = RetriesFor(reader);
   if (retries == nullptr) return Pass::kNothing;
   RetryFinder::Search& search = retry_finder_.SearchOf(reader, *retries);
-  const auto is_busy = [&] { return IsBusyWithSuspect(*retries, receive.client); };
-  while (search.pending_reads == 0 && !is_busy()) {
+  while (search.pending_reads == 0 && !IsBusyWithSuspect(*retries, receive.client)) {
     if (std::exchange(search.has_news, false) && !TakeRetries(search, reader, receive, budget)) search.has_news = true;
     if (!receive.taken.empty()) return Pass::kTook;
     if (budget <= 0) return Pass::kOutOfBudget;
-    if (is_busy() || !retry_finder_.ReadOn(search, budget)) break;
+    if (WasKeptBySuspects(*retries, receive.client) || !retry_finder_.ReadOn(search, budget)) break;
   }
   return Pass::kNothing;
 }
@@ -53,6 +55,8 @@ bool Delivery::TakeRetries(RetryFinder::Search& search, Subscription& reader, Wa
   const HoldBacks::Verdict verdict = hold_backs_.OfRoom(retries);
   Obey(retries, verdict);
   int64_t room = verdict.room;
+  FollowPaces(retries);
+  const int64_t most = RoomOfMember(retries, receive);
   uint64_t bytes = 0;
   bool has_left_one = false;
   absl::btree_set<uint64_t> begun;  // message groups with an earlier retry that is open
@@ -65,6 +69,9 @@ bool Delivery::TakeRetries(RetryFinder::Search& search, Subscription& reader, Wa
     const bool is_next = is_free && !begun.contains(message_group);
     if (is_next && IsForOthers(it->second, receive.taker, reader.takers)) {
       has_left_one = true;
+    } else if (is_next && std::ssize(receive.taken) >= most) {
+      WakeAfter(reader, kLookForRoomMs);
+      return false;
     } else if (is_next) {
       const Taken taken = Take(queue, place.second, receive, bytes, budget);
       if (taken == Taken::kQueueWaits || IsFull(receive, bytes)) return false;

@@ -217,8 +217,10 @@ TEST_F(HoldBacksTest, AClientThatWorksOnASuspectIsNotSaidToBeOverAQuota) {
   definitions.groups["g"].retry = {.max_attempts = 2, .delays = {absl::Seconds(1)}};
   Start();
   Put({"a1", "a2"});
-  ASSERT_THAT(Some(By("vanishes", "*")), SizeIs(2));
-  scheduler.RunFor(absl::Minutes(2));
+  for (const char* const client : {"vanishes", "vanishes too"}) {
+    ASSERT_THAT(Some(By(client, "*")), SizeIs(2));
+    scheduler.RunFor(absl::Minutes(2));
+  }
   const std::vector<Delivered> suspect = Some(By("next", "*"));
   ASSERT_THAT(suspect, SizeIs(1));
 

@@ -12,8 +12,11 @@ namespace {
 
 // Between the shards of a topic, so that their suspects do not meet in one consumer twice.
 constexpr absl::Duration kShardsApart = absl::Seconds(15);
+// A client counts as having held at least so many messages if its crash is uncertain, or if the time of its other
+// messages may have ended earlier, as with POP. Then only a message that went out alone uses up an attempt.
+constexpr int64_t kSeveral = 2;
 
-// For messages that no listener may have seen: their client has said goodbye, or the server or a change of leader has ended their stream.
+// For messages that no listener may have seen: their client has said goodbye, the server has ended their stream, or the leader has changed.
 void SpareLastAttempt(Flight& flight, const index::RetryPolicy& policy) {
   if (!flight.ready && AttemptsAreUsedUp(policy, flight.attempt)) flight.attempt = policy.max_attempts - 1;
 }
@@ -65,14 +68,31 @@ void RetryTimes::EndSpentHeads(SubscribedQueue& queue) {
   }
 }
 
-absl::Duration RetryTimes::WaitAfterClient(const Subscription& subscription, const Flight& flight) const {
+absl::Duration RetryTimes::NoteCrash(const Subscription& subscription, Flight& flight, int64_t held) const {
   const index::RetryPolicy& policy = subscription.group->definition.retry;
-  // One that did it before lets the others go first.
-  const bool waits = flight.suspect && (flight.attempt > 1 || flight.alone) && !AttemptsAreUsedUp(policy, flight.attempt);
-  if (!waits) return context_.options.give_back_delay;
+  Blame(flight, held, policy);
+  const bool is_over = !flight.excused && AttemptsAreUsedUp(policy, flight.attempt);
+  if (is_over || !flight.suspicion.needs_round()) return context_.options.give_back_delay;
   const std::vector<std::string>& shards = subscription.topic->definition.shards;
-  const int64_t turn = flight.alone ? std::find(shards.begin(), shards.end(), context_.options.name) - shards.begin() : 0;
-  return RetryDelay(policy, flight.attempt) + turn * kShardsApart;
+  const int64_t turn = std::ranges::find(shards, context_.options.name) - shards.begin();
+  // One that has failed lets the others go first.
+  return (flight.excused ? context_.options.give_back_delay : RetryDelay(policy, flight.attempt)) + turn * kShardsApart;
+}
+
+// Here it is unknown what else the client has held. So every message that the group has begun may have been with it.
+void RetryTimes::NoteTimeout(const Subscription& subscription, int64_t begun, Flight& flight) const {
+  const index::RetryPolicy& policy = subscription.group->definition.retry;
+  // Its connection ended right after the delivery, and no new one has come: the client may be dead before it counts as gone.
+  const bool may_be_dead = flight.in_doubt && !clients_.Reachable(flight.client);
+  const bool has_vanished = !clients_.Alive(flight.client);  // Nor is the client of an earlier leader's delivery known.
+  if (flight.auto_renew) {
+    if (has_vanished || may_be_dead) Blame(flight, has_vanished ? begun : std::max(begun, kSeveral), policy);
+    if (flight.excused) flight.auto_renew = false;  // Otherwise the next leader would see the same crash again.
+  } else if (flight.client != 0 && flight.excused) {
+    if (clients_.PresenceOf(flight.client) != Presence::kHere) Blame(flight, std::max(begun, kSeveral), policy);
+  } else if (flight.client != 0) {
+    BlameAtTimeout(flight, has_vanished || may_be_dead, policy);
+  }
 }
 
 void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Presence how, std::string_view group) {
@@ -95,10 +115,13 @@ void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Presence how,
     }
     const index::RetryPolicy& policy = subscription.group->definition.retry;
     const auto end_ms = [&](Flight& flight) {
-      if (flight.excused) return how == Presence::kLeft ? now_ms + absl::ToInt64Milliseconds(context_.options.give_back_delay) : flight.until_ms;
-      if (how == Presence::kLeft) SpareLastAttempt(flight, policy);
-      if (how == Presence::kVanished) Blame(flight, messages_of[flight.client] > 1, policy);
-      return now_ms + absl::ToInt64Milliseconds(WaitAfterClient(subscription, flight));
+      const bool is_popped = flight.excused;
+      if (how == Presence::kLeft) {
+        if (!is_popped) SpareLastAttempt(flight, policy);
+        return now_ms + absl::ToInt64Milliseconds(context_.options.give_back_delay);
+      }
+      const absl::Duration wait = NoteCrash(subscription, flight, std::max(messages_of[flight.client], is_popped ? kSeveral : 1));
+      return is_popped ? flight.until_ms : now_ms + absl::ToInt64Milliseconds(wait);
     };
     for (auto& queue : subscription.queues()) {
       if (queue->progress.GiveBack(gone, now_ms, end_ms) > 0) changes_.Changed(*queue);
@@ -129,8 +152,8 @@ void RetryTimes::StreamEnded(const StreamRef& stream, StreamEnd how) {
     const auto end_ms = [&](Flight& flight) {
       if (how == StreamEnd::kEnded) SpareLastAttempt(flight, subscription.group->definition.retry);
       if (how == StreamEnd::kEndedByRegistry) flight.excused = true;
-      if (how == StreamEnd::kBroken) Blame(flight, held > 1, subscription.group->definition.retry);
-      return now_ms + absl::ToInt64Milliseconds(std::max(absl::Milliseconds(times::kReturnsMs), WaitAfterClient(subscription, flight)));
+      const absl::Duration wait = how == StreamEnd::kBroken ? NoteCrash(subscription, flight, held) : context_.options.give_back_delay;
+      return now_ms + std::max(times::kReturnsMs, absl::ToInt64Milliseconds(wait));
     };
     for (auto& queue : subscription.queues()) {
       const int64_t given = how == StreamEnd::kClosed ? queue->progress.ReturnIf(is_held, now_ms) : queue->progress.GiveBackIf(is_held, now_ms, end_ms);
@@ -216,23 +239,20 @@ void RetryTimes::OnTimer() {
     std::vector<int64_t> exhausted;
     const index::RetryPolicy& policy = subscription->group->definition.retry;
     const int64_t out = consumers_.BusyOf(*subscription);
+    int64_t begun = 0;
+    for (const auto& each : subscription->queues()) begun += each->progress.flights();
     bool is_first = true;
     queue.progress.OnTime(now_ms, [&](int64_t offset, Flight& flight) {
       common::CountVisits(1);
       // POP consumers that finish nothing are stuck at their first messages, which would come again for ever and keep all others from their turn.
       const bool is_stuck = flight.excused && !DeliveredBatches::IsOfStream(flight.batch) && !subscription->activity.HasSettledAfter(flight.since_ms - 1) &&
-                            clients_.IsIn(flight.client, subscription->group_name());
-      if (is_stuck && std::exchange(is_first, false)) flight.excused = false;
-      const bool of_old_stream = flight.auto_renew && flight.serial == 0 && flight.client == 0 && DeliveredBatches::IsOfStream(flight.batch);
-      if (of_old_stream) SpareLastAttempt(flight, policy);
+                            clients_.IsIn(flight.client, subscription->group_name()) && clients_.PresenceOf(flight.client) == Presence::kHere;
       Look(*subscription, out, flight);
-      if (flight.client != 0 && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Alive(flight.client)) flight.suspect = true;
+      const bool of_earlier_leader = flight.auto_renew && flight.serial == 0 && flight.client == 0;
       const std::optional<int64_t> renewed = auto_renew_.Renew(flight, clients_.Alive(flight.client), now_ms);
-      // Its connection ended right after the delivery, and no new one has come: the client may be dead before it counts as gone.
-      if (!renewed && flight.in_doubt && flight.state == Flight::State::kOut && !flight.nacked && !clients_.Reachable(flight.client)) {
-        if (flight.auto_renew) Blame(flight, /*with_others=*/true, policy);
-        flight.suspect = true;
-      }
+      if (!renewed && GroupQueue::CountsAsOut(flight)) NoteTimeout(*subscription, begun, flight);
+      if (is_stuck && std::exchange(is_first, false)) flight.excused = false;
+      if (of_earlier_leader && !flight.excused) SpareLastAttempt(flight, policy);
       // One that waits for its predecessors waits with its end, too.
       const bool has_failed = !renewed && !flight.passed_over && !flight.excused && !flight.paused && queue.progress.IsNext(offset);
       if (has_failed && GroupQueue::CountsAsOut(flight)) subscription->failures.NoteFailed(clients_.IdOf(flight.client), flight.attempt, now_ms);

@@ -45,8 +45,10 @@ class RetryTimes {
   void Clear();
 
  private:
-  // How long a message of a client that is gone waits.
-  absl::Duration WaitAfterClient(const Subscription& subscription, const Flight& flight) const;
+  // The client of this message has crashed with `held` messages. Returns how long the message waits.
+  absl::Duration NoteCrash(const Subscription& subscription, Flight& flight, int64_t held) const;
+  // The time of a message that is out has ended, perhaps because of a crash. The subscription has `begun` flights.
+  void NoteTimeout(const Subscription& subscription, int64_t begun, Flight& flight) const;
   // The client has asked for more since.
   bool HasReceived(const Subscription& subscription, const Flight& flight) const;
   // `out`: how many messages its group has.

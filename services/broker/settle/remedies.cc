@@ -18,7 +18,8 @@ using DeliveryState = OpenDelivery::State;
 
 // kAny: an operator has nothing to do with it. It is about to be delivered, has ended, or has never failed.
 DeliveryState StateOfFlight(const Flight& flight) {
-  if (flight.acked || flight.attempt == 0 || flight.state == Flight::State::kHeld) return DeliveryState::kAny;
+  if (flight.acked || (flight.attempt == 0 && !flight.suspicion.is_suspect()) || flight.state == Flight::State::kHeld)
+    return DeliveryState::kAny;
   return GroupQueue::CountsAsOut(flight) ? DeliveryState::kHeld : DeliveryState::kWaiting;
 }
 

@@ -17,19 +17,23 @@ def await_all(consumer, sent, seconds=SECONDS):
 
 @scenario({"python"}, standalone=True)
 def message_that_killed_a_consumer_comes_alone(c):
-    """What was out at a consumer that died gets its last attempt one by one, so that one bad message takes no others with it."""
-    topic, group = c.topic(queues=1), c.group(max_attempts=2)
+    """A few messages that were out at two consumers that died come one by one, so that a bad one takes no others with it."""
+    topic, group = c.topic(queues=1), c.group(max_attempts=1)
     producer = c.producer(topic)
     sent = [c.send(producer, topic) for _ in range(4)]
+    for _ in range(2):
+        victim = c.push(group, topic, agent=c.own_agent(), hold=True)
+        await_all(victim, sent, 3 * SECONDS)
+        victim.agent.kill()
     victim = c.push(group, topic, agent=c.own_agent(), hold=True)
-    await_all(victim, sent)
-    victim.agent.kill()
-    victim = c.push(group, topic, agent=c.own_agent(), hold=True)
-    seen, came = victim.wait(bool, 3 * SECONDS)
+    _, came = victim.wait(bool, 3 * SECONDS)
     check(came, "nothing came again")
+    seen, came = victim.wait(lambda seen: len(seen) > 1, 2)
+    check(not came, f"{len(seen)} suspects came together")
     victim.agent.kill()
 
-    await_all(c.push(group, topic), [one for one in sent if one.message_id != seen[0].message_id], 2 * SECONDS)
+    seen = await_all(c.push(group, topic), sent, 3 * SECONDS)
+    check({one.attempt for one in seen} == {1}, "a crash has used up an attempt")
 
 
 @scenario({"go"}, standalone=True)

@@ -7,10 +7,10 @@
 #include <utility>
 #include <vector>
 
-#include "services/broker/base/attempts.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/removed_messages.h"
 #include "services/broker/groups/starts/group_start.h"
+#include "services/broker/groups/suspects.h"
 #include "services/common/base/status.h"
 
 namespace fulmar::broker {
@@ -46,12 +46,9 @@ void InheritBlame(const GroupQueue& predecessor, const index::QueueProgress& inh
   for (const index::InFlight& message : inherited.in_flight) {
     const Flight* const before = predecessor.Find(message.offset);
     Flight* const flight = own.FindForBlame(message.offset);
-    if (before == nullptr || flight == nullptr) continue;
-    flight->suspect = before->suspect;
-    flight->alone = before->alone;
-    flight->lone_tries = before->lone_tries;
-    if (before->auto_renew && before->state == Flight::State::kOut && !before->nacked && !before->ready)
-      Blame(*flight, /*with_others=*/true, policy);
+    if (before == nullptr || flight == nullptr || !before->auto_renew || !GroupQueue::CountsAsOut(*before)) continue;
+    Blame(*flight, std::max<int64_t>(2, predecessor.out()), policy);  // It may have had messages of other queues.
+    if (std::exchange(flight->excused, false) && flight->attempt > 0) --flight->attempt;
   }
 }
 

@@ -1,5 +1,6 @@
 // Random lives of a group that tries each message only a few times. Some messages fail, some kill the process that
-// works on them. Whatever goes out together with them:
+// works on them. The group is ordered, unordered or fair. Push and POP consumers are sometimes slow, and their shard
+// changes its leader. Whatever goes out together with those messages:
 //
 //   - only messages that failed or killed each time become dead letters, and all of those do,
 //   - none of them before it was delivered as often as the group wants,
@@ -9,9 +10,11 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/numbers.h"
@@ -27,8 +30,12 @@ namespace {
 class AttemptsRun {
  public:
   explicit AttemptsRun(uint64_t seed) : random_(seed), world_(seed) {
-    is_push_ = Below(2) == 0;
-    max_attempts_ = static_cast<int32_t>(2 + Below(3));
+    using Order = index::DeliveryOrder;
+    is_push_ = Below(3) != 0;
+    pops_ = is_push_ && Below(3) == 0;
+    const Order order = std::array{Order::kConcurrent, Order::kFair, Order::kByTopic}[Below(pops_ ? 2 : 3)];
+    is_ordered_ = order == Order::kByTopic;
+    max_attempts_ = static_cast<int32_t>(is_push_ ? 1 + Below(4) : 2 + Below(3));
     world_.definitions.topics["t"] = {
         .name = "t", .topic_id = 900, .version = 900, .type = index::TopicType::kMixed, .queues = 2};
     world_.options.log.tick_interval = absl::Minutes(10);
@@ -39,10 +46,14 @@ class AttemptsRun {
     world_.scheduler.RunFor(absl::Seconds(1));
     world_.definitions.groups["g"] = {.name = "g",
                                       .version = 901,
+                                      .order = order,
                                       .from = from_latest ? index::StartFrom::kLatest : index::StartFrom::kEarliest,
                                       .retry = {.max_attempts = max_attempts_, .delays = {absl::Seconds(1)}},
                                       .created = world_.clock.Now()};
-    Note(absl::StrCat(is_push_ ? "push" : "simple", " consumers, ", max_attempts_, " attempts"));
+    Note(absl::StrCat(pops_      ? "POP"
+                      : is_push_ ? "push"
+                                 : "simple",
+                      " consumers, order ", static_cast<int>(order), ", ", max_attempts_, " attempts"));
   }
 
   void Run(int steps) {
@@ -52,8 +63,10 @@ class AttemptsRun {
         Send();
       } else if (choice < 90) {
         Live(Below(3));
+      } else if (choice < 92 && is_push_) {
+        ChangeLeader();
       } else {
-        world_.scheduler.RunFor(absl::Milliseconds(Below(20'000)));
+        Pass(absl::Milliseconds(Below(20'000)));
       }
     }
     Finish();
@@ -70,6 +83,11 @@ class AttemptsRun {
     Sort sort = Sort::kGood;
     int deliveries = 0;
     bool done = false;
+  };
+  struct Process {
+    int life = 0;
+    std::vector<Delivered> held;
+    absl::Duration holds_since;
   };
 
   int64_t Below(int64_t bound) { return static_cast<int64_t>(random_.Next() % static_cast<uint64_t>(bound)); }
@@ -98,38 +116,45 @@ class AttemptsRun {
     messages_[body] = {.sort = kind};
   }
 
-  // A process fetches, works on what it has, and may die of it.
+  std::string NameOf(int64_t consumer) { return absl::StrCat("c", consumer, "@", processes_[consumer].life); }
+
+  // A process fetches, and may die of what it gets. A slow one keeps that for later.
   void Live(int64_t consumer) {
-    int& life = lives_[consumer];
+    Process& process = processes_[consumer];
+    if (process.held.empty()) process.holds_since = world_.clock.Steady();
     ReceiveCommand command;
-    command.client.client_id = absl::StrCat("c", consumer, "@", life);
-    command.auto_renew = is_push_;
+    command.client.client_id = NameOf(consumer);
+    command.auto_renew = is_push_ && !pops_;
+    command.reports_failures = pops_;
+    if (pops_) command.invisible_duration = absl::Minutes(1);
     command.max_messages = static_cast<int32_t>(1 + Below(32));
-    std::vector<Delivered> mine;
+    std::vector<std::string> bodies;
     for (int64_t polls = is_push_ ? 1 + Below(10) : 1; polls > 0; --polls) {
       const auto got = world_.Receive("t", "g", command);
       if (!got.ok()) break;
-      mine.insert(mine.end(), got->begin(), got->end());
+      process.held.append_range(*got);
+      for (const Delivered& one : *got) bodies.push_back(ShardWorld::Body(one));
     }
-    if (mine.empty()) return;
-    for (const Delivered& one : mine) ++messages_[ShardWorld::Body(one)].deliveries;
-    Note(absl::StrCat(
-        command.client.client_id, " gets ",
-        absl::StrJoin(mine, " ", [](std::string* out, const Delivered& one) { out->append(ShardWorld::Body(one)); })));
+    for (const std::string& body : bodies) ++messages_[body].deliveries;
+    if (!bodies.empty()) Note(absl::StrCat(command.client.client_id, " gets ", absl::StrJoin(bodies, " ")));
     // The listeners of a push consumer begin together; a simple one goes through its answer.
-    const auto kills = [&](const Delivered& one) { return messages_[ShardWorld::Body(one)].sort == Sort::kKills; };
-    if (is_push_ && std::any_of(mine.begin(), mine.end(), kills)) return Die(life);
+    const auto kills = [&](const std::string& body) { return messages_[body].sort == Sort::kKills; };
+    if (is_push_ && std::ranges::any_of(bodies, kills)) return Die(process);
+    if (!is_push_ || Below(3) != 0) Work(process);
+  }
+
+  void Work(Process& process) {
     std::map<std::string, bool> stopped;  // message groups that wait for one that failed
-    for (const Delivered& one : mine) {
+    for (const Delivered& one : std::exchange(process.held, {})) {
       const std::string body = ShardWorld::Body(one);
-      const std::string group = body.substr(0, body.find('-'));
+      const std::string group = is_ordered_ ? body.substr(0, body.find('-')) : "";
       Message& message = messages_[body];
       if (!group.empty() && stopped[group]) continue;
-      if (message.done) return Problem(absl::StrCat(body, " came again though it was consumed"));
-      if (message.sort == Sort::kKills) return Die(life);
+      if (message.done && !may_repeat_) return Problem(absl::StrCat(body, " came again though it was consumed"));
+      if (message.sort == Sort::kKills) return Die(process);
       if (message.sort == Sort::kGood) {
         message.done = true;
-        if (const absl::Status ended = world_.Ack("t", "g", one.receipt_handle); !ended.ok())
+        if (const absl::Status ended = world_.Ack("t", "g", one.receipt_handle); !ended.ok() && !may_repeat_)
           return Problem(absl::StrCat(body, ": ", ended.ToString()));
       } else {
         stopped[group] = true;
@@ -140,14 +165,34 @@ class AttemptsRun {
     }
   }
 
-  void Die(int& life) {
+  void Die(Process& process) {
     Note("dies of it");
-    ++life;
+    process = {.life = process.life + 1};
+  }
+
+  // Slow processes send heartbeats, and are done within the minute that the search waits for them.
+  void Pass(absl::Duration time) {
+    constexpr absl::Duration kBeat = absl::Seconds(5), kLongestJob = absl::Seconds(40);
+    for (; time > absl::ZeroDuration(); time -= kBeat) {
+      for (auto& [consumer, process] : processes_) {
+        if (world_.clock.Steady() - process.holds_since > kLongestJob) Work(process);
+        if (!process.held.empty()) world_.shard->TouchClient({.client_id = NameOf(consumer)}, "g");
+      }
+      world_.scheduler.RunFor(std::min(time, kBeat));
+    }
+  }
+
+  void ChangeLeader() {
+    Note("the leader changes");
+    Pass(absl::Milliseconds(Below(1000)));
+    world_.Kill();
+    world_.Start();
+    may_repeat_ = true;
   }
 
   void Finish() {
     for (int round = 0; round < 400 && problem_.empty(); ++round) {
-      world_.scheduler.RunFor(absl::Seconds(12));
+      Pass(absl::Seconds(12));
       for (int64_t consumer = 0; consumer < 3; ++consumer) Live(consumer);
       LookForDeadLetters();
       if (std::none_of(messages_.begin(), messages_.end(), [&](const auto& message) { return !message.second.done; }))
@@ -175,11 +220,12 @@ class AttemptsRun {
 
   sim::SeededRandom random_;
   common::LogCapture quiet_;
-  bool is_push_ = false;
+  bool is_push_ = false;  // It fetches ahead, also with POP.
+  bool pops_ = false, is_ordered_ = false, may_repeat_ = false;
   int32_t max_attempts_ = 0;
   ShardWorld world_;
   int64_t sent_ = 0;
-  std::map<int64_t, int> lives_;
+  std::map<int64_t, Process> processes_;
   std::map<std::string, Message> messages_;
   std::vector<std::string> history_;
   std::string problem_;
