@@ -112,6 +112,7 @@ admin::v1::Topic ToProto(const index::TopicDefinition& topic) {
   SetTime(topic.created, proto.mutable_created());
   *proto.mutable_message_ttl() = v2edge::ToProto(topic.message_ttl);
   *proto.mutable_dedup_window() = v2edge::ToProto(topic.dedup_window);
+  proto.set_fair_key(topic.fair_key);
   SetQuota(topic.quota, proto.mutable_quota());
   SetRetention(topic.retention, proto.mutable_retention());
   SetCapacity(topic.capacity, proto.mutable_capacity());
@@ -132,6 +133,8 @@ admin::v1::Group ToProto(const index::GroupDefinition& group) {
   proto.set_suspended(group.suspended);
   proto.set_mode(static_cast<admin::v1::ConsumeMode>(group.mode));  // same numbers
   proto.set_channels(static_cast<admin::v1::ChannelMode>(group.channels));  // same numbers
+  proto.set_max_per_key(group.max_per_key);
+  proto.set_max_per_member(group.max_per_member);
   SetQuota(group.quota, proto.mutable_quota());
   proto.set_earliest_was_chosen(group.earliest_was_chosen);
   proto.set_default_retry_delays(group.retry.delays.empty());
@@ -270,6 +273,7 @@ absl::StatusOr<index::TopicDefinition> TopicFrom(const admin::v1::Topic& proto, 
   TakeDurability(proto, base.durability);
   if (proto.has_message_ttl()) base.message_ttl = v2edge::FromProto(proto.message_ttl());
   if (proto.has_dedup_window()) base.dedup_window = v2edge::FromProto(proto.dedup_window());
+  if (proto.has_fair_key()) base.fair_key = proto.fair_key() == index::kByMessageGroup ? "" : proto.fair_key();
   TakeQuota(proto.quota(), base.quota);
   TakeRetention(proto.retention(), base.retention);
   if (!admin::v1::Overflow_IsValid(proto.capacity().overflow())) {
@@ -283,13 +287,14 @@ absl::StatusOr<index::TopicDefinition> TopicFrom(const admin::v1::Topic& proto, 
 
 absl::StatusOr<index::GroupDefinition> GroupFrom(const admin::v1::Group& proto, index::GroupDefinition base) {
   base.name = proto.name();
-  FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::DeliveryOrder_IsValid(proto.order()), proto.name(), "order", proto.order(), "concurrent, fifo"));
+  FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::DeliveryOrder_IsValid(proto.order()), proto.name(), "order", proto.order(), "concurrent, fifo, fair"));
   FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::StartFrom_IsValid(proto.from()), proto.name(), "from", proto.from(), "earliest, latest"));
   FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::ConsumeMode_IsValid(proto.mode()), proto.name(), "mode", proto.mode(), "clustering, broadcast"));
   FULMAR_RETURN_IF_ERROR(CheckChoice(admin::v1::ChannelMode_IsValid(proto.channels()), proto.name(), "channels", proto.channels(), "shared, exclusive, all"));
   if (proto.channels() != admin::v1::CHANNEL_MODE_UNSPECIFIED) base.channels = static_cast<index::ChannelMode>(proto.channels());
-  if (proto.order() == admin::v1::DELIVERY_ORDER_CONCURRENT) base.order = index::DeliveryOrder::kConcurrent;
-  if (proto.order() == admin::v1::DELIVERY_ORDER_FIFO) base.order = index::DeliveryOrder::kFifo;
+  if (proto.order() != admin::v1::DELIVERY_ORDER_UNSPECIFIED) base.order = static_cast<index::DeliveryOrder>(proto.order());  // same numbers
+  if (proto.has_max_per_key()) base.max_per_key = proto.max_per_key();
+  if (proto.has_max_per_member()) base.max_per_member = proto.max_per_member();
   if (proto.from() == admin::v1::START_FROM_EARLIEST) base.from = index::StartFrom::kEarliest;
   if (proto.from() == admin::v1::START_FROM_LATEST) base.from = index::StartFrom::kLatest;
   if (proto.from() != admin::v1::START_FROM_UNSPECIFIED) base.earliest_was_chosen = base.from == index::StartFrom::kEarliest;

@@ -97,12 +97,12 @@ absl::Status CheckReadsAllTopics(const Team& team, const admin::v1::DescribeGrou
 bool SameSettings(const index::TopicDefinition& a, const index::TopicDefinition& b) {
   return a.type == b.type && a.queues == b.queues && a.durability == b.durability && (a.shards.empty() || a.shards == b.shards) &&
          a.message_ttl == b.message_ttl && a.dedup_window == b.dedup_window && a.quota == b.quota && a.retention == b.retention &&
-         a.capacity == b.capacity;
+         a.capacity == b.capacity && a.fair_key == b.fair_key;
 }
 
 bool SameSettings(const index::GroupDefinition& a, const index::GroupDefinition& b) {
   return a.order == b.order && a.from == b.from && a.retry == b.retry && a.suspended == b.suspended && a.mode == b.mode &&
-         a.quota == b.quota && a.channels == b.channels;
+         a.quota == b.quota && a.channels == b.channels && a.max_per_key == b.max_per_key && a.max_per_member == b.max_per_member;
 }
 
 // The base of an update that replaces all settings. A topic cannot simply go back to the default type, queues and shards.

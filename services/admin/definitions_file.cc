@@ -71,6 +71,7 @@ std::string LinesOf(const v1::Topic& topic) {
   lines.AddChoice("replication", "REPLICATION_", v1::Replication_Name(topic.replication()));
   lines.AddTime("message-ttl", topic.message_ttl());
   lines.AddTime("dedup-window", topic.dedup_window());
+  if (!topic.fair_key().empty()) lines.Add("fair-key", Quoted(topic.fair_key()));
   lines.AddQuota(topic.quota());
   lines.AddTime("retention-time", topic.retention().time());
   lines.AddNumber("retention-messages", topic.retention().messages());
@@ -87,6 +88,8 @@ std::string LinesOf(const v1::Group& group) {
   SettingLines lines;
   lines.AddChoice("mode", "CONSUME_MODE_", v1::ConsumeMode_Name(group.mode()));
   lines.AddChoice("order", "DELIVERY_ORDER_", v1::DeliveryOrder_Name(group.order()));
+  lines.AddNumber("max-per-key", group.max_per_key());
+  lines.AddNumber("max-per-member", group.max_per_member());
   if (group.channels() != v1::CHANNEL_MODE_SHARED)
     lines.AddChoice("channels", "CHANNEL_MODE_", v1::ChannelMode_Name(group.channels()));
   if (group.from() != v1::START_FROM_EARLIEST || group.earliest_was_chosen())

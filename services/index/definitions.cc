@@ -7,14 +7,15 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "services/common/base/errors.h"
+#include "services/common/base/format_version.h"
 #include "services/index/store/codec.h"
 
 // Both definitions begin with a version byte; a newer version only adds fields at the end and is refused by older readers.
 namespace fulmar::index {
 namespace {
 
-constexpr uint8_t kTopicFormat = 6;  // 2 to 5 where nothing needs more, so that earlier versions can read it
-constexpr uint8_t kGroupFormat = 4;
+constexpr uint8_t kTopicFormat = 7;  // 2 to 6 where nothing needs more, so that earlier versions can read it
+constexpr uint8_t kGroupFormat = 5;
 
 constexpr size_t kMaxTopicName = 127;
 constexpr size_t kMaxDerivedTopicName = 255;  // %RETRY%<group>, %DLQ%<group>
@@ -143,12 +144,57 @@ std::optional<EarlierPlaces> ReadEarlierPlaces(ByteReader& reader) {
   return earlier;
 }
 
+bool MayBeReadFairly(const TopicDefinition& topic) {
+  return topic.type != TopicType::kPriority && topic.type != TopicType::kLite && !topic.name.starts_with(kRetryPrefix);
+}
+
 // The oldest format that can say all of it.
 uint8_t FormatOf(const TopicDefinition& topic) {
+  if (!topic.fair_key.empty()) return 7;
   if (topic.has_broadcasters || topic.has_ordered_listeners || topic.keys_moved != absl::UnixEpoch() || topic.numbers_channels) return 6;
   if (topic.deleted) return 5;
   if (topic.retention != Retention() || topic.capacity != Capacity()) return 4;
   return topic.closed.empty() ? 2 : 3;
+}
+
+uint8_t FormatOf(const GroupDefinition& group) {
+  if (group.order == DeliveryOrder::kFair || group.max_per_key != 0 || group.max_per_member != 0) return 5;
+  return group.channels != ChannelMode::kShared ? 4 : group.id != 0 ? 3 : 2;
+}
+
+absl::Status CheckFairKey(std::string_view of, const TopicDefinition& topic) {
+  const std::string& name = topic.fair_key;
+  if (name.empty()) return absl::OkStatus();
+  const auto allowed = [](char c) { return absl::ascii_isalnum(c) || c == '_' || c == '-' || c == '.'; };
+  if (name.size() > kMaxFairKeyName || !std::ranges::all_of(name, allowed) || name.starts_with('-')) {
+    return errors::BadRequest(absl::StrCat(of, ": the fair key '", Shown(name), "' must be the name of a property, with at most ", kMaxFairKeyName,
+                                           " characters of a-zA-Z0-9_.- and no - at its beginning"));
+  }
+  if (name == "TAGS" || name == "KEYS") {
+    return errors::BadRequest(absl::StrCat(of, ": ", name, " is no user property, so it cannot be the fair key; let producers set one such as tenant"));
+  }
+  if (!MayBeReadFairly(topic)) {
+    return errors::BadRequest(absl::StrCat(of, " cannot have a fair key, because channels, priorities and retry topics are never delivered fairly; "
+                                               "set --fair-key ", kByMessageGroup));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckSharingOfWork(std::string_view of, const GroupDefinition& group) {
+  if (const uint32_t most = std::max(group.max_per_key, group.max_per_member); most > kMaxHeldLimit) {
+    return errors::BadRequest(absl::StrCat(of, ": a limit of ", most, " held messages, 0 (none) .. ", kMaxHeldLimit, " is possible"));
+  }
+  if (group.order == DeliveryOrder::kFair && group.mode == ConsumeMode::kBroadcast) {
+    return errors::BadRequest(absl::StrCat(of, " cannot be fair in the mode broadcast, where its clients share no work; set --mode clustering, or another --order"));
+  }
+  if (group.max_per_key == 0 || group.order == DeliveryOrder::kFair) return absl::OkStatus();
+  return errors::BadRequest(absl::StrCat(of, " is not fair, so it cannot limit the messages of one key; set --order fair, or --max-per-key 0"));
+}
+
+absl::Status NeedsFinalUpgrade(std::string_view what, uint32_t format_version) {
+  if (format_version >= kFormatWithSafeDefaults) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(what, " needs format version ", kFormatWithSafeDefaults, ", and the cluster has ", format_version,
+                                                    ": upgrade all servers, and then run `fulmarctl cluster finalize`"));
 }
 
 absl::Status CheckQuota(std::string_view of, const RateQuota& quota) {
@@ -181,6 +227,8 @@ bool InOrder(const GroupDefinition& group, const TopicDefinition& topic) {
   if (group.order != DeliveryOrder::kByTopic) return group.order == DeliveryOrder::kFifo;
   return HasMessageGroups(topic.type);
 }
+
+bool IsFair(const GroupDefinition& group, const TopicDefinition& topic) { return group.order == DeliveryOrder::kFair && MayBeReadFairly(topic); }
 
 bool HasMessageGroups(TopicType type) { return type == TopicType::kFifo || type == TopicType::kMixed || type == TopicType::kLite; }
 
@@ -256,6 +304,7 @@ std::string Encode(const TopicDefinition& topic) {
   writer.Time(topic.keys_moved);
   Write(topic.earlier, writer);
   writer.U8(topic.numbers_channels ? 1 : 0);
+  if (format >= 7) writer.String(topic.fair_key);
   return bytes;
 }
 
@@ -299,6 +348,10 @@ absl::StatusOr<TopicDefinition> DecodeTopic(std::string_view bytes) {
     if (topic.earlier && !topic.has_broadcasters) reader.Fail();
     topic.numbers_channels = reader.U8() != 0;
   }
+  if (format >= 7) {
+    topic.fair_key = reader.String();
+    if (topic.fair_key.empty()) reader.Fail();
+  }
   if (topic.queues < 0 || QueuesForSends(topic) > topic.queues) reader.Fail();
   if (absl::Status status = reader.Finish("topic definition"); !status.ok()) return status;
   return topic;
@@ -307,7 +360,7 @@ absl::StatusOr<TopicDefinition> DecodeTopic(std::string_view bytes) {
 std::string Encode(const GroupDefinition& group) {
   std::string bytes;
   ByteWriter writer(bytes);
-  const uint8_t format = group.channels != ChannelMode::kShared ? 4 : group.id != 0 ? 3 : 2;
+  const uint8_t format = FormatOf(group);
   writer.U8(format);
   writer.String(group.name);
   writer.U64(group.version);
@@ -329,6 +382,9 @@ std::string Encode(const GroupDefinition& group) {
   writer.U8(group.deleted ? 1 : 0);
   if (group.deleted) Write(*group.deleted, writer);
   if (format >= 4) writer.U8(static_cast<uint8_t>(group.channels));
+  if (format < 5) return bytes;
+  writer.U32(group.max_per_key);
+  writer.U32(group.max_per_member);
   return bytes;
 }
 
@@ -339,7 +395,7 @@ absl::StatusOr<GroupDefinition> DecodeGroup(std::string_view bytes) {
   GroupDefinition group;
   group.name = reader.String();
   group.version = reader.U64();
-  group.order = ReadEnum(reader, {DeliveryOrder::kConcurrent, DeliveryOrder::kFifo, DeliveryOrder::kByTopic});
+  group.order = ReadEnum(reader, {DeliveryOrder::kConcurrent, DeliveryOrder::kFifo, DeliveryOrder::kByTopic, DeliveryOrder::kFair});
   group.from = ReadEnum(reader, {StartFrom::kEarliest, StartFrom::kLatest});
   group.retry.max_attempts = static_cast<int32_t>(reader.U32());
   const std::string_view count = reader.rest();
@@ -358,7 +414,12 @@ absl::StatusOr<GroupDefinition> DecodeGroup(std::string_view bytes) {
     if (ReadEnum<uint8_t>(reader, {0, 1}) == 1) group.deleted = ReadDeleted(reader);
     if (group.id == 0 && (format == 3 || group.deleted)) reader.Fail();
   }
-  if (format >= 4) group.channels = ReadEnum(reader, {ChannelMode::kExclusive, ChannelMode::kAll});
+  if (format >= 4) group.channels = ReadEnum(reader, {ChannelMode::kShared, ChannelMode::kExclusive, ChannelMode::kAll});
+  if (format >= 5) {
+    group.max_per_key = reader.U32();
+    group.max_per_member = reader.U32();
+  }
+  if (std::max<uint8_t>(format, 2) != FormatOf(group)) reader.Fail();
   if (group.retry.max_attempts < 0) reader.Fail();
   if (absl::Status status = reader.Finish("group definition"); !status.ok()) return status;
   return group;
@@ -419,6 +480,7 @@ absl::Status CheckTopic(const TopicDefinition& topic) {
                                                  "(--keep-unconsumed, --max-messages, --max-bytes); limit its retention instead"));
     }
   }
+  if (absl::Status status = CheckFairKey(of, topic); !status.ok()) return status;
   return CheckQuota(of, topic.quota);
 }
 
@@ -438,7 +500,19 @@ absl::Status CheckGroup(const GroupDefinition& group) {
                                              ", 0 .. ", absl::FormatDuration(kMaxRetryDelay), " is possible"));
     }
   }
-  return CheckQuota(absl::StrCat("group '", group.name, "'"), group.quota);
+  const std::string of = absl::StrCat("group '", group.name, "'");
+  if (absl::Status status = CheckSharingOfWork(of, group); !status.ok()) return status;
+  return CheckQuota(of, group.quota);
+}
+
+absl::Status CheckStorable(const TopicDefinition& topic, uint32_t format_version) {
+  if (topic.fair_key.empty()) return absl::OkStatus();
+  return NeedsFinalUpgrade(absl::StrCat("topic '", topic.name, "': --fair-key"), format_version);
+}
+
+absl::Status CheckStorable(const GroupDefinition& group, uint32_t format_version) {
+  if (FormatOf(group) < 5) return absl::OkStatus();
+  return NeedsFinalUpgrade(absl::StrCat("group '", group.name, "': ", group.order == DeliveryOrder::kFair ? "--order fair" : "--max-per-member"), format_version);
 }
 
 absl::Status CheckShardName(std::string_view name) {

@@ -102,6 +102,8 @@ struct TopicDefinition {
   absl::Time keys_moved = absl::UnixEpoch();  // The last change across which the order of a key's messages is not kept.
   std::optional<EarlierPlaces> earlier = {};  // Only a topic with broadcasters has them, and only for a while.
   bool numbers_channels = false;              // Its clients' offsets count within each channel. Older lite topics count within the queue.
+  // Since format 7, which is written only for a topic that has one.
+  std::string fair_key = {};  // The user property by which fair groups take turns. If it is empty, they do so by message group.
   friend bool operator==(const TopicDefinition&, const TopicDefinition&) = default;
 };
 // Whether its messages may have a message group. These have a home: they stay on one shard, and in one of its queues.
@@ -127,7 +129,8 @@ bool MovesBack(const TopicDefinition& now, const TopicDefinition& wanted);
 std::string HomeOf(const TopicDefinition& topic, uint64_t shard_hash);
 
 // kByTopic: nobody said; message groups of FIFO and mixed topics come in order. kConcurrent: in no topic. kFifo: wherever there are some.
-enum class DeliveryOrder : uint8_t { kConcurrent = 1, kFifo = 2, kByTopic = 3 };
+// kFair: the group takes turns between the keys of a topic (TopicDefinition::fair_key), and keeps no order.
+enum class DeliveryOrder : uint8_t { kConcurrent = 1, kFifo = 2, kByTopic = 3, kFair = 4 };
 enum class StartFrom : uint8_t { kEarliest = 1, kLatest = 2 };
 // kClustering: the members share the messages; kBroadcast: every client id gets all of them, with progress of its own.
 enum class ConsumeMode : uint8_t { kClustering = 1, kBroadcast = 2 };
@@ -159,6 +162,9 @@ struct GroupDefinition {
   uint64_t id = 0;  // read it with IdOf()
   std::optional<Deleted> deleted = {};
   ChannelMode channels = ChannelMode::kShared;  // format 4, which is written only for another value
+  // Since format 5, which is written only for a fair group, or one that has one of these. Both count on each shard.
+  uint32_t max_per_key = 0;     // So many messages of one key may be held at once in a fair group. 0 sets no limit.
+  uint32_t max_per_member = 0;  // A member that fetches ahead may hold so many messages. With 0, the shard follows its pace.
   friend bool operator==(const GroupDefinition&, const GroupDefinition&) = default;
 };
 // Versions follow the clock of the offset service.
@@ -166,6 +172,8 @@ inline absl::Time TimeOfVersion(uint64_t version) { return absl::FromUnixMicros(
 
 // Whether the group gets the message groups of the topic in order.
 bool InOrder(const GroupDefinition& group, const TopicDefinition& topic);
+// Whether the group takes turns between the keys of the topic. Channels and priorities have their own rules.
+bool IsFair(const GroupDefinition& group, const TopicDefinition& topic);
 // Whether its members get only the channels of the topic that they have subscribed to.
 inline bool SelectsChannels(const GroupDefinition& group, const TopicDefinition& topic) { return topic.type == TopicType::kLite && group.channels != ChannelMode::kAll; }
 
@@ -198,8 +206,14 @@ inline constexpr absl::Duration kMinDedupWindow = absl::Seconds(1), kMaxDedupWin
 inline constexpr uint64_t kMaxQuota = uint64_t{1} << 53;
 inline constexpr absl::Duration kMinRetention = absl::Seconds(1), kMaxRetention = absl::Hours(24 * 3660);
 inline constexpr size_t kMaxShardName = 127;
+inline constexpr size_t kMaxFairKeyName = 127;
+inline constexpr std::string_view kByMessageGroup = "message-group";  // Users write this word for an empty fair_key.
+inline constexpr uint32_t kMaxHeldLimit = 1'000'000;  // This bounds max_per_key and max_per_member.
 absl::Status CheckTopic(const TopicDefinition& topic);
 absl::Status CheckGroup(const GroupDefinition& group);
+// These refuse settings that a cluster in `format_version` cannot store yet, and say how to get there.
+absl::Status CheckStorable(const TopicDefinition& topic, uint32_t format_version);
+absl::Status CheckStorable(const GroupDefinition& group, uint32_t format_version);
 absl::Status CheckShardName(std::string_view name);  // 1..127 characters of [a-zA-Z0-9_.-]
 
 }  // namespace fulmar::index

@@ -150,6 +150,39 @@ TEST(DefinitionsTest, SettingsOutOfTheirRangeAreRefused) {
   EXPECT_EQ(V2CodeOf(CheckGroup(group)), 40000);
 }
 
+TEST(DefinitionsTest, OnlyTheSettingsOfFairnessNeedTheNewestFormats) {
+  TopicDefinition topic = SomeTopic();
+  GroupDefinition paced = SomeGroup();
+  EXPECT_TRUE(CheckStorable(topic, 4).ok());
+  EXPECT_TRUE(CheckStorable(paced, 4).ok());
+
+  topic.fair_key = "tenant";
+  paced.max_per_member = 7;
+
+  EXPECT_EQ(Encode(topic)[0], 7);
+  EXPECT_EQ(DecodeTopic(Encode(topic)).value(), topic);
+  EXPECT_THAT(CheckStorable(topic, 4).message(), testing::HasSubstr("cluster finalize"));
+  EXPECT_TRUE(CheckStorable(topic, 5).ok());
+  const GroupDefinition fair{.name = "g", .order = DeliveryOrder::kFair}, limited{.name = "g", .order = DeliveryOrder::kFair, .max_per_key = 3};
+  for (const GroupDefinition& group : {paced, fair, limited}) {
+    EXPECT_EQ(Encode(group)[0], 5);
+    EXPECT_EQ(DecodeGroup(Encode(group)).value(), group);
+    EXPECT_TRUE(CheckGroup(group).ok());
+    EXPECT_THAT(CheckStorable(group, 4).message(), testing::HasSubstr("cluster finalize"));
+    EXPECT_TRUE(CheckStorable(group, 5).ok());
+  }
+}
+
+TEST(DefinitionsTest, AFairGroupKeepsNoOrderExceptInChannels) {
+  const GroupDefinition fair{.name = "g", .order = DeliveryOrder::kFair};
+  for (const TopicType type : {TopicType::kNormal, TopicType::kFifo, TopicType::kMixed, TopicType::kLite, TopicType::kPriority}) {
+    const TopicDefinition topic{.name = "t", .type = type};
+    EXPECT_EQ(IsFair(fair, topic), type != TopicType::kLite && type != TopicType::kPriority);
+    EXPECT_EQ(InOrder(fair, topic), type == TopicType::kLite);
+  }
+  EXPECT_FALSE(IsFair(fair, {.name = "%RETRY%g"}));
+}
+
 TEST(DefinitionsTest, DecodeToWhatWasEncoded) {
   EXPECT_EQ(DecodeTopic(Encode(SomeTopic())).value(), SomeTopic());
   EXPECT_EQ(DecodeGroup(Encode(SomeGroup())).value(), SomeGroup());

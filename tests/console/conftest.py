@@ -24,6 +24,7 @@ MODULES = [
     "previews",
     "settings_pages",
     "channel_pages",
+    "fair_pages",
     "actions",
     "contents",
     "exports",

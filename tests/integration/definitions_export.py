@@ -14,6 +14,7 @@ TOPICS = [
         "replication": "REPLICATION_LEADER",
         "messageTtl": "1.500s",
         "dedupWindow": "600s",
+        "fairKey": "null",
         "quota": {"messages": 7, "bytes": 1 << 40},
         "retention": {"time": "1209600s", "messages": 8, "bytes": 9, "unconsumed": "2419200s"},
         "capacity": {"messages": 10, "bytes": 11, "overflow": "OVERFLOW_SLOW_DOWN"},
@@ -38,6 +39,7 @@ GROUPS = [
     },
     {"name": "from-the-start", "from": "START_FROM_EARLIEST"},
     {"name": "update"},
+    {"name": "jobs", "order": "DELIVERY_ORDER_FAIR", "maxPerKey": 2, "maxPerMember": 12},
     {"name": "browsers", "channels": "CHANNEL_MODE_EXCLUSIVE"},
 ]
 

@@ -4,10 +4,10 @@ import re
 
 from harness import ROOT
 
-from promise_table import channel_rows, command_rows, group_rows, message_rows, topic_rows
+from promise_table import channel_rows, command_rows, fair_rows, group_rows, message_rows, topic_rows
 from promise_table.table import COLUMNS
 
-SECTIONS = [message_rows.ROWS, topic_rows.ROWS, group_rows.ROWS, command_rows.ROWS, channel_rows.ROWS]
+SECTIONS = [message_rows.ROWS, topic_rows.ROWS, group_rows.ROWS, command_rows.ROWS, channel_rows.ROWS, fair_rows.ROWS]
 ROWS = [row for section in SECTIONS for row in section]
 PATH = ROOT / "docs" / "promises.md"
 HEAD = """# Promises to every kind of consumer

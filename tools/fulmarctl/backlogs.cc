@@ -132,8 +132,11 @@ void Backlogs::WarnOfChange(const admin::v1::Group& now) const {
     return Warn(". Each mode keeps its own progress, so it may skip them, or repeat others");
   if (now.channels() != group_.channels() && group_.channels() == admin::v1::CHANNEL_MODE_ALL)
     return Warn(", and now gets only those of channels to which its members subscribe");
+  const auto keeps_no_order = [](const admin::v1::Group& group) {
+    return group.order() == admin::v1::DELIVERY_ORDER_CONCURRENT || group.order() == admin::v1::DELIVERY_ORDER_FAIR;
+  };
   if (now.order() != group_.order() &&
-      (now.order() == admin::v1::DELIVERY_ORDER_CONCURRENT || group_.order() == admin::v1::DELIVERY_ORDER_FIFO))
+      ((keeps_no_order(now) && !keeps_no_order(group_)) || group_.order() == admin::v1::DELIVERY_ORDER_FIFO))
     Warn(", and may now get them out of order");
 }
 

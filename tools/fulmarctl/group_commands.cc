@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "services/common/system/progress_lines.h"
 #include "tools/fulmarctl/balance_output.h"
+#include "services/index/definitions.h"
 #include "tools/fulmarctl/backlogs.h"
 #include "tools/fulmarctl/classic_readers.h"
 #include "tools/fulmarctl/commands.h"
@@ -28,6 +29,7 @@ std::string OrderText(admin::v1::DeliveryOrder order) {
   switch (order) {
     case admin::v1::DELIVERY_ORDER_FIFO: return "fifo";
     case admin::v1::DELIVERY_ORDER_CONCURRENT: return "concurrent";
+    case admin::v1::DELIVERY_ORDER_FAIR: return "fair";
     default: return "by topic";
   }
 }
@@ -46,6 +48,8 @@ ordered_json ToJson(const admin::v1::Group& group) {
           {"mode", ModeText(group.mode())},
           {"channels", ChannelsText(group.channels())},
           {"suspended", group.suspended()},
+          {"maxPerKey", group.max_per_key()},
+          {"maxPerMember", group.max_per_member()},
           {"maxAttempts", group.max_attempts()},
           {"retryDelaysSeconds", delays},
           {"quota", {{"messages", group.quota().messages()}, {"bytes", group.quota().bytes()}}},
@@ -55,6 +59,7 @@ ordered_json ToJson(const admin::v1::Group& group) {
 struct GroupArguments {
   std::string name, order, from, mode, channels, suspended;
   int max_attempts = 0;
+  std::optional<uint32_t> max_per_key, max_per_member;
   bool replace = false;
   QuotaArguments quota;
   std::vector<std::string> retry_delays, retry_exponential;
@@ -62,8 +67,12 @@ struct GroupArguments {
 
 void AddSettings(CLI::App& command, const std::shared_ptr<GroupArguments>& arguments) {
   command.add_option("NAME", arguments->name, "The consumer group's name")->required();
-  command.add_option("--order", arguments->order, "fifo: deliver each message group in order, and other messages in the order of their queue; concurrent: deliver everything at once. Without it, the message groups of fifo and mixed topics are delivered in order. Channels always are")
-      ->check(CLI::IsMember({"concurrent", "fifo"}, CLI::ignore_case));
+  command.add_option("--order", arguments->order, "fifo: deliver each message group in order, and other messages in the order of their queue; concurrent: deliver everything at once; fair: take turns between the keys that the topic's --fair-key names, in no order. Without it, the message groups of fifo and mixed topics are delivered in order. Channels always are")
+      ->check(CLI::IsMember({"concurrent", "fair", "fifo"}, CLI::ignore_case));
+  command.add_option("--max-per-key", arguments->max_per_key, "With --order fair: at most this many messages of one key are at work, on each shard. 0: any number")
+      ->check(CLI::Range(uint32_t{0}, index::kMaxHeldLimit));
+  command.add_option("--max-per-member", arguments->max_per_member, "A push or POP consumer holds at most this many messages of a topic, from each shard. 0: as many as it will finish soon")
+      ->check(CLI::Range(uint32_t{0}, index::kMaxHeldLimit));
   command.add_option("--mode", arguments->mode, "clustering: the clients share the messages; broadcast: each client gets all of them")
       ->check(CLI::IsMember({"clustering", "broadcast"}, CLI::ignore_case));
   command.add_option("--channels", arguments->channels, "Which channels of lite topics a member gets. shared (the default): those that it has subscribed to; exclusive: those that it was the last to subscribe to; all: any, without subscribing")
@@ -103,10 +112,9 @@ absl::StatusOr<std::vector<std::string>> RetryDelays(const GroupArguments& argum
 absl::StatusOr<admin::v1::Group> ToProto(const GroupArguments& arguments) {
   admin::v1::Group group;
   group.set_name(arguments.name);
-  if (!arguments.order.empty()) {
-    group.set_order(absl::EqualsIgnoreCase(arguments.order, "fifo") ? admin::v1::DELIVERY_ORDER_FIFO
-                                                                    : admin::v1::DELIVERY_ORDER_CONCURRENT);
-  }
+  if (admin::v1::DeliveryOrder order; admin::v1::DeliveryOrder_Parse(absl::StrCat("DELIVERY_ORDER_", absl::AsciiStrToUpper(arguments.order)), &order)) group.set_order(order);
+  if (arguments.max_per_key) group.set_max_per_key(*arguments.max_per_key);
+  if (arguments.max_per_member) group.set_max_per_member(*arguments.max_per_member);
   if (!arguments.from.empty()) {
     group.set_from(absl::EqualsIgnoreCase(arguments.from, "latest") ? admin::v1::START_FROM_LATEST : admin::v1::START_FROM_EARLIEST);
   }
@@ -251,6 +259,8 @@ absl::Status Describe(Session& session, const std::string& name, bool json) {
   }
   std::cout << "Group         " << group.name() << " (version " << group.version() << ")\n"
             << "Order         " << OrderText(group.order()) << "\n"
+            << (group.max_per_key() > 0 ? absl::StrCat("Per key       at most ", group.max_per_key(), " at work, on each shard\n") : "")
+            << (group.max_per_member() > 0 ? absl::StrCat("Per member    at most ", group.max_per_member(), " of a topic, from each shard\n") : "")
             << "Mode          " << ModeText(group.mode()) << "\n"
             << (HasChosenChannels(group) ? absl::StrCat("Channels      ", ChannelsText(group.channels()), "\n") : "")
             << "Delivers      " << (group.suspended() ? "no: suspended, go on with `group resume`" : "yes") << "\n"

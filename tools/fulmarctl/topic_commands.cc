@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "services/index/definitions.h"
 #include "tools/fulmarctl/backlogs.h"
 #include "tools/fulmarctl/classic_readers.h"
 #include "tools/fulmarctl/commands.h"
@@ -61,6 +62,8 @@ std::string CapacityText(const admin::v1::Capacity& capacity) {
   return amount.empty() ? "any number of messages" : absl::StrCat(amount, " on each shard, then ", OverflowText(capacity.overflow()));
 }
 
+std::string FairKeyText(const admin::v1::Topic& topic) { return topic.fair_key().empty() ? std::string(index::kByMessageGroup) : topic.fair_key(); }
+
 std::string ScopeOfOffsets(const admin::v1::Topic& topic) { return topic.numbers_channels() ? "channel" : "queue"; }
 
 ordered_json ToJson(const admin::v1::Topic& topic) {
@@ -73,6 +76,7 @@ ordered_json ToJson(const admin::v1::Topic& topic) {
           {"replication", ReplicationText(topic.replication())},
           {"messageTtlSeconds", SecondsOf(topic.message_ttl())},
           {"dedupWindowSeconds", SecondsOf(topic.dedup_window())},
+          {"fairKey", FairKeyText(topic)},
           {"quota", {{"messages", topic.quota().messages()}, {"bytes", topic.quota().bytes()}}},
           {"retention",
            {{"seconds", SecondsOf(topic.retention().time())},
@@ -92,7 +96,7 @@ ordered_json ToJson(const admin::v1::Topic& topic) {
 
 // Values of `topic create` and `topic update`.
 struct TopicArguments {
-  std::string name, type, durability, replication, message_ttl, dedup_window;
+  std::string name, type, durability, replication, message_ttl, dedup_window, fair_key;
   int queues = 0;
   std::vector<std::string> shards;
   QuotaArguments quota;
@@ -146,6 +150,7 @@ void AddSettings(CLI::App& command, const std::shared_ptr<TopicArguments>& argum
       ->check(DurationText());
   command.add_option("--dedup-window", arguments->dedup_window, "If a producer repeats a message within this time, such as 10m, it is stored only once. 0: off")
       ->check(DurationText());
+  command.add_option("--fair-key", arguments->fair_key, "The property by which groups with --order fair take turns, such as tenant. It applies to later sends. The default is message-group");
   AddQuotaOptions(command, arguments->quota, "stored");
   AddLimits(command, *arguments);
 }
@@ -169,6 +174,7 @@ admin::v1::Topic ToProto(const TopicArguments& arguments) {
   for (const std::string& shard : arguments.shards) topic.add_shards(shard);
   if (!arguments.message_ttl.empty()) *topic.mutable_message_ttl() = DurationProto(arguments.message_ttl);
   if (!arguments.dedup_window.empty()) *topic.mutable_dedup_window() = DurationProto(arguments.dedup_window);
+  if (!arguments.fair_key.empty()) topic.set_fair_key(arguments.fair_key);
   FillQuota(arguments.quota, *topic.mutable_quota());
   FillLimits(arguments, topic);
   return topic;
@@ -295,6 +301,7 @@ absl::Status DescribeTopic(Session& session, const std::string& name, bool json)
             << "Replication " << ReplicationText(topic.replication()) << "\n"
             << "Message TTL " << DurationOrNone(topic.message_ttl()) << "\n"
             << "Dedup       " << DurationOrNone(topic.dedup_window()) << "\n"
+            << (topic.fair_key().empty() ? "" : absl::StrCat("Fair key    the property ", topic.fair_key(), "\n"))
             << "Quota       " << QuotaText(topic.quota()) << "\n"
             << "Retention   " << RetentionText(topic) << "\n";
   for (const admin::v1::ShardRetention& shard : answer->shard_retentions()) PrintShardRetention(topic.retention(), shard);

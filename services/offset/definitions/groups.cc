@@ -39,6 +39,7 @@ void Groups::Ensure(GroupDefinition group, Creation creation, index::Done<GroupD
 
 PlanResult Groups::PlanNew(GroupDefinition group, Creation creation, Round& round) const {
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
+  FULMAR_RETURN_IF_ERROR(CheckFitsFormat(group, context_.state));
   if (context_.state.FindGroup(group.name) != nullptr) return std::nullopt;
   if (PlanResult wait = names_.AwaitFree(index::DeletedRef::kGroup, group.name); !IsNothing(wait)) return wait;
   const size_t groups = context_.state.GetSizes().groups + round.groups;
@@ -59,6 +60,7 @@ void Groups::Update(GroupDefinition group, index::Done<GroupDefinition> done) {
 
 PlanResult Groups::PlanUpdate(GroupDefinition group, Round& round) const {
   FULMAR_RETURN_IF_ERROR(index::CheckGroup(group));
+  FULMAR_RETURN_IF_ERROR(CheckFitsFormat(group, context_.state));
   const GroupDefinition* const now = context_.state.FindGroup(group.name);
   if (now == nullptr) return NoSuchGroup(group.name);
   group.version = now->version;

@@ -111,6 +111,7 @@ uint32_t Topics::NewId(Round& round) const {
 
 PlanResult Topics::PlanNew(TopicDefinition topic, Creation creation, Round& round) const {
   FULMAR_RETURN_IF_ERROR(index::CheckTopic(topic));
+  FULMAR_RETURN_IF_ERROR(CheckFitsFormat(topic, context_.state));
   if (context_.state.FindTopic(topic.name) != nullptr) return std::nullopt;
   const bool is_automatic = creation == Creation::kAutomatic;
   // The server makes the topics of a group again whenever it needs them.
@@ -144,6 +145,7 @@ void Topics::Update(TopicDefinition topic, index::Done<TopicDefinition> done) {
 
 PlanResult Topics::PlanUpdate(TopicDefinition topic, Round& round) const {
   FULMAR_RETURN_IF_ERROR(index::CheckTopic(topic));
+  FULMAR_RETURN_IF_ERROR(CheckFitsFormat(topic, context_.state));
   const TopicDefinition* const now = context_.state.FindTopic(topic.name);
   if (now == nullptr) return NoSuchTopic(topic.name);
   FULMAR_RETURN_IF_ERROR(CheckQueues(*now, topic));

@@ -83,6 +83,13 @@ const positive: Kind = {
   hint: t.hints.positive,
 };
 
+const heldLimit: Kind = { ...limit, parse: (text) => (/^(\d{1,6}|1000000)$/.test(text) ? text : undefined) };
+const fairKey: Kind = {
+  show: (json) => String(json || "message-group"),
+  parse: (text) => (/^[\w.][\w.-]{0,126}$/.test(text) ? text : undefined),
+  hint: t.hints.fairKey,
+};
+
 const duration: Kind = {
   show(json) {
     const ms = Math.round(Number.parseFloat(String(json ?? 0)) * 1000);
@@ -158,6 +165,12 @@ export const fields: Record<"topic" | "group", Field[]> = {
     { flag: "replication", path: ["replication"], kind: choice("REPLICATION_", ["quorum", "leader"]), risky: true },
     { flag: "shards", path: ["shards"], kind: names },
     { flag: "dedup-window", path: ["dedupWindow"], kind: duration },
+    {
+      flag: "fair-key",
+      path: ["fairKey"],
+      kind: fairKey,
+      inForce: (text, topic) => (topic.fairKey ? t.inForce.property(text) : undefined),
+    },
     { flag: "retention-time", path: ["retention", "time"], kind: duration, risky: true, inForce: retentionTime },
     { flag: "message-ttl", path: ["messageTtl"], kind: duration, risky: true },
     { flag: "retention-messages", path: ["retention", "messages"], kind: limit, risky: true },
@@ -179,8 +192,15 @@ export const fields: Record<"topic" | "group", Field[]> = {
     {
       flag: "order",
       path: ["order"],
-      kind: choice("DELIVERY_ORDER_", ["concurrent", "fifo"]),
+      kind: choice("DELIVERY_ORDER_", ["concurrent", "fifo", "fair"]),
       inForce: (text) => (text ? undefined : t.inForce.byTopic),
+    },
+    { flag: "max-per-key", path: ["maxPerKey"], kind: heldLimit },
+    {
+      flag: "max-per-member",
+      path: ["maxPerMember"],
+      kind: heldLimit,
+      inForce: (text) => (text === "0" ? t.inForce.byPace : undefined),
     },
     {
       flag: "channels",

@@ -14,6 +14,7 @@ import { Balances } from "../parts/balance";
 import { HistoryCard } from "../parts/charts";
 import { Deliveries } from "../parts/deliveries";
 import { FindingNotice, keyOfFinding, toneOf } from "../parts/findings";
+import { BusiestKeys } from "../parts/keys";
 import { Age, Card, Figure, Page, Tile } from "../parts/layout";
 import { Losses } from "../parts/losses";
 import { Readings } from "../parts/readings";
@@ -175,6 +176,7 @@ function Diagnosis({ group, figures }: Props) {
           <DeadLetterCount group={figures} />
         </Tile>
       </div>
+      <BusiestKeys readings={figures.readings} />
       <Losses losses={figures.losses} by="topic" />
       {figures.untrackedTopics.length === 0 && (
         <HistoryCard

@@ -45,7 +45,7 @@ const findings: Partial<Record<string, [string, string]>> = {
   ],
   catching_up: [
     "The group is catching up in {topic}, and needs about {duration} more at this pace.",
-    "Wait, or add consumers.",
+    "Wait, if that is soon enough.",
   ],
 };
 
@@ -294,7 +294,8 @@ export const en = {
     waits_for_shard: "Waits for the old shard",
     too_many_out: "Too many unacknowledged",
     too_many_retries: "Too many retries",
-    suspect: "Tries a message alone",
+    suspect: "Tries suspects",
+    keys_at_limit: "Keys at their limit",
     client_quota: "Quota of a client",
     expects_members: "Expects members",
     queue_changes_hands: "A queue changes hands",
@@ -338,6 +339,8 @@ export const en = {
   namesInFindings: {
     readers: "The consumers of this topic: {readers}.",
     last_reader: "The client {last_reader} has read it last, and is still connected.",
+    suspects: "Suspects that are left: {suspects}.",
+    suspect_seconds: "Without another crash, they need about {suspect_seconds} s.",
   },
   suspend: {
     label: "Suspend",
@@ -502,7 +505,16 @@ export const en = {
   byDefault: "Default",
   notSet: "Not set",
   endOfCompaction: "Without compaction, retention also removes the latest message of each key, and old ones at once.",
+  busiestKeys: {
+    title: "Keys with the largest backlog",
+    key: "Key",
+    none: "Without a key",
+    waiting: "Waiting",
+    atWork: "At work",
+  },
   inForce: {
+    byPace: "As many as it will finish soon",
+    property: (name: string) => `The property ${name}`,
     ofServer: (value: string) => `${value} (the server's setting)`,
     inherited: (time: string) => `As long as the group's topics, and at least ${time}`,
     untilReplaced: "Until a later message has the same key",
@@ -516,6 +528,7 @@ export const en = {
     queues: "Queues on each shard",
     durability: "Durability",
     "dedup-window": "Dedup window",
+    "fair-key": "Key for fair groups",
     "retention-time": "Keep messages for",
     "message-ttl": "Time to live",
     "retention-messages": "Keep at most (messages)",
@@ -533,6 +546,8 @@ export const en = {
     mode: "Mode",
     order: "Order",
     channels: "Channels of lite topics",
+    "max-per-key": "Limit for each key (fair groups)",
+    "max-per-member": "Limit for each push consumer",
     "max-attempts": "Maximum of attempts",
     "retry-delays": "Retry delays",
     from: "Starts a new topic from",
@@ -562,6 +577,8 @@ export const en = {
     archive: "Drop what is archived",
     clustering: "Consumers share the messages",
     broadcast: "Each consumer gets all",
+    fair: "Fair: keys take turns",
+    "message-group": "The message group",
     concurrent: "Concurrent",
     earliest: "The oldest message",
     latest: "The end",
@@ -571,6 +588,7 @@ export const en = {
     limit: "Expected a whole number, or 0 for no limit",
     size: "Expected a size such as 65536, 256MiB or 60G, or 0 for no limit",
     names: "Expected names such as east,west",
+    fairKey: "Expected the name of a property, such as tenant, or message-group",
     positive: "Expected a whole number above 0",
     duration: "Expected a time such as 30s, 1h30m or 14d",
     durations: "Expected times such as 1s,30s,5m",
