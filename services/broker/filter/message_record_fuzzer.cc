@@ -18,6 +18,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     if (message->sender != 0) AddSender(again, message->sender);
     if (message->sending_user != 0) AddSendingUser(again, message->sending_user);
     if (!message->dedup_key.empty()) AddDedupKey(again, message->dedup_key);
+    if (message->key_hash != 0) {
+      again.resize(again.size() + kKeyHashBytes);
+      AddKeyHash(again.data(), again.size() - kKeyHashBytes, message->key_hash);
+    }
     if (message->number != kNoNumber) AddNumber(again, message->number);
     FULMAR_CHECK(again == bytes);
     FULMAR_CHECK(ParseMessageRecord(again)->body == message->body);

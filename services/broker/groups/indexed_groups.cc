@@ -13,9 +13,8 @@ namespace {
 
 absl::StatusOr<uint64_t> HashOfMessage(const ShardState& state, const Queue& queue, int64_t offset) {
   if (const index::QueueEntry* const recent = queue.recent.Find(offset)) return recent->group;
-  FULMAR_ASSIGN_OR_RETURN(const auto read, state.index().Read(queue.id, offset, offset + 1, 1));
-  if (read.empty()) return absl::NotFoundError("removed by retention");
-  return read.front().group;
+  FULMAR_ASSIGN_OR_RETURN(const index::QueueEntry entry, state.EntryAt(queue, offset));
+  return entry.group;
 }
 
 class IndexedGroups final : public MessageGroups {
@@ -28,6 +27,46 @@ class IndexedGroups final : public MessageGroups {
   uint64_t edits() const override { return queue_.edits; }
 
  private:
+  ShardState& state_;
+  Queue& queue_;
+};
+
+class IndexedKeys final : public MessageKeys {
+ public:
+  IndexedKeys(ShardState& state, Queue& queue) : state_(state), queue_(queue) { queue.has_fair_readers = true; }
+  absl::StatusOr<uint64_t> GroupOf(int64_t offset) override {
+    if (const index::QueueEntry* const recent = queue_.recent.Find(offset)) return KeyOf(*recent);
+    FULMAR_ASSIGN_OR_RETURN(const index::QueueEntry entry, state_.EntryAt(queue_, offset));
+    return KeyOf(entry);
+  }
+  void ForEachOf(uint64_t key, int64_t from, int64_t end, absl::FunctionRef<bool(int64_t)> visit) override {
+    state_.ForEachOfKey(queue_, key == kWithoutKey ? 0 : key, from, end, visit);
+  }
+  uint64_t edits() const override { return queue_.edits; }
+  int64_t first_kept() const override { return queue_.counters.min; }
+
+  absl::Status Read(int64_t from, int64_t end, size_t most, std::vector<Keyed>& messages) override {
+    if (queue_.recent.Find(from) == nullptr) {
+      FULMAR_ASSIGN_OR_RETURN(const auto entries, state_.index().Read(queue_.id, from, end, most));
+      messages.reserve(entries.size());
+      for (const index::QueueEntry& entry : entries) messages.push_back({entry.offset, KeyOf(entry)});
+      return absl::OkStatus();
+    }
+    end = std::min(end, from + static_cast<int64_t>(most));
+    messages.reserve(static_cast<size_t>(end - from));
+    for (; from < end; ++from) {
+      const index::QueueEntry* const recent = queue_.recent.Find(from);
+      if (recent == nullptr) break;
+      messages.push_back({from, KeyOf(*recent)});
+    }
+    return absl::OkStatus();
+  }
+
+ private:
+  static uint64_t KeyOf(const index::QueueEntry& entry) {
+    return entry.fair_key() != 0 ? entry.fair_key() : kWithoutKey;
+  }
+
   ShardState& state_;
   Queue& queue_;
 };
@@ -116,6 +155,10 @@ class IndexedChannels final : public ChannelStore {
 
 std::unique_ptr<MessageGroups> MessageGroupsOf(ShardState& state, Queue& queue) {
   return std::make_unique<IndexedGroups>(state, queue);
+}
+
+std::unique_ptr<MessageKeys> FairKeysOf(ShardState& state, Queue& queue) {
+  return std::make_unique<IndexedKeys>(state, queue);
 }
 
 std::unique_ptr<ChannelStore> ChannelStoreOf(ShardContext& context, const ChannelWrites& writes, Subscription& reader,

@@ -102,7 +102,8 @@ void HeldEnds::ReleaseAll(std::vector<Waiting> messages, Done done) {
 }
 
 void HeldEnds::AppendReleases(std::vector<Waiting> messages, Done done) {
-  const uint64_t bytes = messages.size() * kHeldReleasedBytes;
+  uint64_t bytes = 0;
+  for (const Waiting& message : messages) bytes += HeldReleased{.key_hash = message.state.key_hash}.bytes();
   // Asked first, so that what is refused at once takes no offset.
   if (absl::Status status = context_.log->CanAppend(bytes, log::AppendClass::kUser); !status.ok()) return std::move(done)(ClientError(status));
   context_.last_store_ms = std::max(context_.last_store_ms, absl::ToUnixMillis(context_.env.clock.Now()));
@@ -127,11 +128,12 @@ void HeldEnds::AppendReleases(std::vector<Waiting> messages, Done done) {
                       .id = id,
                       .offset = queue.projected++,
                       .store_time_ms = context_.last_store_ms,
-                      .packed = packed}});
+                      .packed = packed,
+                      .key_hash = state.key_hash}});
   }
   std::string body;
-  const auto size_of = [](size_t) { return kHeldReleasedBytes; };
   // The elements stay where they are when the callback takes the vector.
+  const auto size_of = [all = given.data()](size_t i) { return all[i].record.bytes(); };
   const auto write = [&body, all = given.data()](size_t i, char* out) {
     body.clear();
     AppendHeldReleased(all[i].record, body);

@@ -199,7 +199,7 @@ void Compaction::Sweep(index::QueueId queue, const std::vector<WalkedMessage>& m
     if (message.entry.offset >= awaited || std::ranges::any_of(readers, has_it)) {
       pass_->known.spared = true;
     } else {
-      replaced.messages.push_back({message.entry.offset, message.entry.group});
+      replaced.messages.push_back({message.entry.offset, message.entry.group, message.entry.key});
     }
   }
   int64_t& kept = pass_->kept[static_cast<size_t>(queue.queue)];

@@ -225,11 +225,11 @@ void Removals::MoveConsumers(Queue& queue, Why why) {
     return place.progress.cursor() > cursor || place.progress.counts() != counts ? &place : nullptr;
   };
   consumers_.topic_changes().Add(queue.id.topic_id, ProgressWrite::kInBackground, std::move(move));
-  if (!queue.has_groups()) return;
-  // To count the messages behind a blocked message group takes their rows in the index, which may go after this step.
+  if (!queue.has_groups_or_keys() && !queue.has_fair_readers) return;
+  // To count the messages that wait in a line takes their rows in the index, which may go after this step.
   consumers_.HurryChanges(queue.id.topic_id, [number](const Subscription& reader) {
     const SubscribedQueue* const place = reader.queues().Find(number);
-    const OrderedQueue* const order = place == nullptr ? nullptr : place->progress.ordered();
+    const OrderedQueue* const order = place == nullptr ? nullptr : place->progress.in_lines();
     return order != nullptr && order->waiting() > 0;
   });
 }

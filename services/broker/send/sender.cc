@@ -14,6 +14,8 @@
 #include "services/broker/held/held_handles.h"
 #include "services/broker/send/new_channels.h"
 #include "services/broker/send/placement.h"
+#include "services/broker/state/fair_key.h"
+#include "services/broker/state/message_parts.h"
 #include "services/broker/delivery/topic_moves.h"
 #include "services/common/base/errors.h"
 #include "services/common/monitoring/log.h"
@@ -42,6 +44,8 @@ int64_t NextStoreTime(ShardContext& context) {
 }
 
 size_t BytesForNumber(const Topic& topic) { return topic.definition.numbers_channels ? kChannelNumberBytes : 0; }
+
+size_t BytesForFairKey(const Topic& topic) { return topic.definition.fair_key.empty() ? 0 : kKeyHashBytes; }
 
 // Whether the log takes so many records now, as one entry of ordinary size.
 bool FitsOneEntry(const ShardContext& context, size_t records, uint64_t body_bytes) {
@@ -86,7 +90,7 @@ absl::Status ClientError(const ShardContext& context, const absl::Status& status
 
 // The log has room for all or for none, so that a small one cannot overtake a large one that was refused.
 absl::Status CheckCopies(const ShardContext& context, const SendCommand& command) {
-  constexpr uint64_t kAroundEach = 64;  // the record's header, and the key of a dedup window
+  constexpr uint64_t kAroundEach = 64;  // the record's header, the key of a dedup window, and the hash of a fair key
   uint64_t bytes = 0;
   for (const NewMessage& message : command.messages) bytes += message.record.size() + kAroundEach;
   const absl::Status room = context.log->CanAppend(bytes, log::AppendClass::kUser);
@@ -279,7 +283,7 @@ void Sender::Place(Topic& topic, SendCommand&& command, Done<std::vector<SendOut
   ChooseQueues(topic, command);
   const std::vector<DedupKey> keys = DedupKeysOf(topic, command);
   Batch batch = MakeBatch(command, std::move(done));
-  const uint64_t body_bytes = batch.bytes + keys.size() * kDedupKeyBytes + command.messages.size() * BytesForNumber(topic);
+  const uint64_t body_bytes = batch.bytes + keys.size() * kDedupKeyBytes + command.messages.size() * (BytesForFairKey(topic) + BytesForNumber(topic));
   if (FitsOneEntry(context_, command.messages.size(), body_bytes) && dedup_.BeginAll(topic, keys)) return AppendTogether(topic, command, keys, std::move(batch));
   AppendOneByOne(topic, command, keys, std::make_shared<Batch>(std::move(batch)));
 }
@@ -307,7 +311,8 @@ void Sender::AppendTogether(Topic& topic, SendCommand& command, std::span<const 
   absl::FixedArray<int64_t, 1024> offsets(messages.size());
   const size_t for_number = BytesForNumber(topic);
   const size_t for_key = keys.empty() ? 0 : kDedupKeyBytes;
-  const auto size_of = [&](size_t i) { return messages[i].record.size() + for_key + for_number; };
+  const size_t for_fair_key = BytesForFairKey(topic), added = for_key + for_fair_key + for_number;
+  const auto size_of = [&](size_t i) { return messages[i].record.size() + added; };
   batch.keyed.reserve(keys.size());
   LogPosition in_run;
   for (size_t i = 0; i < messages.size(); ++i) {
@@ -324,10 +329,13 @@ void Sender::AppendTogether(Topic& topic, SendCommand& command, std::span<const 
     if (i + kAhead < messages.size()) messages[i + kAhead].record.Prefetch();
     messages[i].record.CopyTo(record);
     PlaceMessage(record, topic_id, messages[i].queue, offsets[i], store_ms);
-    if (for_key > 0) AddDedupKey(record, messages[i].record.size(), BytesOfDedupKey(keys[i]));
-    if (for_number > 0) AddNumber(record, messages[i].record.size() + for_key, numbers[i]);
+    if (added == 0) return;
+    const size_t bytes = messages[i].record.size();
+    if (for_key > 0) AddDedupKey(record, bytes, BytesOfDedupKey(keys[i]));
+    if (for_fair_key > 0) AddKeyHash(record, bytes + for_key, FairKeyHashIn(topic.definition, PartsOfRecord({record, bytes}).user));
+    if (for_number > 0) AddNumber(record, bytes + for_key + for_fair_key, numbers[i]);
   };
-  const log::RecordRun run{.type = log::RecordType::kMessage, .count = command.messages.size(), .body_bytes = batch.bytes + messages.size() * (for_key + for_number), .size_of = size_of, .write = write};
+  const log::RecordRun run{.type = log::RecordType::kMessage, .count = command.messages.size(), .body_bytes = batch.bytes + messages.size() * added, .size_of = size_of, .write = write};
   context_.log->AppendRun(run, keys.empty() ? topic.definition.durability : log::Durability::kSync, log::AppendClass::kUser,
                           [this, topic_id, term = context_.term, batch = std::move(batch)](const absl::StatusOr<log::RecordPlace>& first) mutable {
                             if (first.ok()) batch.Stored(context_, topic_id, first->position);
@@ -443,6 +451,7 @@ void Sender::SendHeld(Topic& topic, SendCommand command, Done<std::vector<SendOu
 }
 
 void Sender::Hold(ShardContext& context, Topic& topic, HeldKind kind, int64_t due_ms, std::string record, Dedup::Answer done, HeldChoice choice) {
+  AddFairKeyOf(topic.definition, record);
   PlaceMessage(record, topic.definition.topic_id, choice.queue + 1, static_cast<int64_t>(choice.producer_group), NextStoreTime(context));
   ++topic.messages_in;
   topic.bytes_in += record.size();
@@ -477,6 +486,7 @@ void Sender::Append(ShardContext& context, Topic& topic, std::string record, log
 
 void Sender::Append(ShardContext& context, Topic& topic, Queue& queue, std::string record, log::Durability durability,
                     absl::AnyInvocable<void(absl::StatusOr<Placed>) &&> done) {
+  AddFairKeyOf(topic.definition, record);
   // Asked first, so that what is refused at once takes no offset.
   if (absl::Status status = context.log->CanAppend(record.size() + BytesForNumber(topic), log::AppendClass::kUser); !status.ok()) {
     return std::move(done)(ClientError(context, status));

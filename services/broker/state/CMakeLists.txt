@@ -9,6 +9,7 @@ fulmar_library(fulmar_broker_state HOT
     dedup/dedup_index.cc
     dedup/dedup_runs.cc
     deleted_topic_rows.cc
+    fair_key.cc
     held_messages.cc
     held_records.cc
     lookup_keys.cc
@@ -25,6 +26,7 @@ fulmar_library(fulmar_broker_state HOT
     shard_state.cc
     shard_state_cleaning.cc
     shard_state_groups.cc shard_state_names.cc
+    timer_buckets.cc
   DEPS fulmar_common fulmar_log fulmar_index fulmar::sodium)
 
 fulmar_test(index_rows_test SRCS channels/channel_rows_model_test.cc dedup/dedup_runs_test.cc group_rows_model_test.cc index_rows_test.cc DEPS fulmar_broker_state fulmar_sim)

@@ -27,10 +27,12 @@ std::string EncodeCarriedMessage(const CarriedMessage& carried);
 absl::StatusOr<CarriedMessage> DecodeCarriedMessage(std::string_view body);
 
 // kMessagesRemoved:  u8 version=1 | u32 topic id | u32 queue | varint count | each: varint offset, varint message group
+// The version is 2 if one of the messages has a fair key. Each then ends with the hash of that as a varint.
 struct MessagesRemoved {
   struct Message {
     int64_t offset = 0;
     uint64_t group = 0;
+    uint64_t key = 0;
   };
   index::QueueId queue;
   std::vector<Message> messages;

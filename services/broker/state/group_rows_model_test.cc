@@ -1,4 +1,5 @@
-// Goal: an index finds exactly the messages of each message group, also if it begins with the rows of index format 1.
+// Goal: an index finds exactly the messages of each message group and fair key, also if it begins with the rows of
+// index format 1.
 // Method: a random log of messages, removals and copies is applied to such an index. It is trimmed and loaded again,
 // and compared with a map.
 #include <cstdint>
@@ -55,6 +56,7 @@ class GroupRowsModel {
   struct Stored {
     uint64_t group;
     LogPosition position, record;
+    uint64_t key;
   };
 
   int64_t Below(int64_t limit) { return static_cast<int64_t>(random_() % static_cast<uint64_t>(limit)); }
@@ -62,13 +64,17 @@ class GroupRowsModel {
     state_ = std::make_unique<ShardState>(kv_, index::kTestBlockOffsets);
     EXPECT_TRUE(state_->Load().ok());
   }
-  static std::string RecordOf(int64_t offset, uint64_t group) {
+  static std::string RecordOf(int64_t offset, uint64_t group, uint64_t key) {
     MessageView message;
     message.topic_id = 1;
     message.offset = offset;
     message.message_id = "id";
     message.group_hash = group;
-    return EncodeMessageRecord(message);
+    std::string record = EncodeMessageRecord(message);
+    if (key == 0) return record;
+    record.resize(record.size() + kKeyHashBytes);
+    AddKeyHash(record.data(), record.size() - kKeyHashBytes, key);
+    return record;
   }
   void Add(log::RecordType type, std::string body) {
     records_.push_back({type, end_, common::SharedBytes(std::move(body))});
@@ -76,19 +82,22 @@ class GroupRowsModel {
   }
   void AddMessage() {
     const auto group = static_cast<uint64_t>(Below(1 + Below(kModelGroups)));
-    messages_[next_] = {group, end_, end_};
-    Add(log::RecordType::kMessage, RecordOf(next_++, group));
+    const bool has_fair_key = steps_ % 70 >= 30;  // The topic's setting comes and goes.
+    const auto key = static_cast<uint64_t>(has_fair_key ? kModelGroups + 1 + Below(1 + Below(kModelGroups)) : 0);
+    messages_[next_] = {group, end_, end_, key};
+    Add(log::RecordType::kMessage, RecordOf(next_++, group, key));
   }
   void Edit() {
     const auto message = std::next(messages_.begin(), Below(std::ssize(messages_)));
     auto& [offset, stored] = *message;
     if (Below(2) == 0 || messages_.size() == 1) {
       stored.record = end_;
-      return Add(log::RecordType::kCarriedMessage,
-                 EncodeCarriedMessage({.position = stored.position, .message = RecordOf(offset, stored.group)}));
+      return Add(
+          log::RecordType::kCarriedMessage,
+          EncodeCarriedMessage({.position = stored.position, .message = RecordOf(offset, stored.group, stored.key)}));
     }
     Add(log::RecordType::kMessagesRemoved,
-        EncodeMessagesRemoved({{1, 0}, {{.offset = offset, .group = stored.group}}}));
+        EncodeMessagesRemoved({{1, 0}, {{.offset = offset, .group = stored.group, .key = stored.key}}}));
     messages_.erase(message);
   }
   void EndEntry() {
@@ -109,17 +118,21 @@ class GroupRowsModel {
   void Search() {
     const int64_t min = queue_->counters.min;
     const int64_t from = min + Below(next_ - min + 1), to = Below(2) == 0 ? next_ : from + Below(next_ - from + 1);
-    const auto group = static_cast<uint64_t>(1 + Below(kModelGroups));
+    const bool by_key = Below(2) == 0;
+    const auto group = static_cast<uint64_t>(by_key ? Below(2 * kModelGroups) : 1 + Below(kModelGroups));
     const auto most = static_cast<size_t>(1 + Below(50));
     std::vector<int64_t> expected, found;
     for (auto it = messages_.lower_bound(from); it != messages_.lower_bound(to) && expected.size() < most; ++it) {
-      if (it->second.group == group) expected.push_back(it->first);
+      const Stored& stored = it->second;
+      if ((by_key && stored.key != 0 ? stored.key : stored.group) == group) expected.push_back(it->first);
     }
 
-    state_->ForEachOfGroup(*queue_, group, from, to, [&](int64_t offset) {
+    const auto take = [&](int64_t offset) {
       found.push_back(offset);
       return found.size() < most;
-    });
+    };
+    by_key ? state_->ForEachOfKey(*queue_, group, from, to, take)
+           : state_->ForEachOfGroup(*queue_, group, from, to, take);
 
     ASSERT_EQ(found, expected) << "group " << group << " in [" << from << ", " << to << ") at step " << steps_;
   }

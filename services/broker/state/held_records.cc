@@ -93,6 +93,7 @@ void AppendHeldReleased(const HeldReleased& released, std::string& body) {
   writer.I64(released.id);
   writer.I64(released.offset);
   writer.I64(released.store_time_ms);
+  if (released.key_hash != 0) writer.U64(released.key_hash);
 }
 
 absl::StatusOr<HeldReleased> DecodeHeldReleased(std::string_view body) {
@@ -107,7 +108,8 @@ absl::StatusOr<HeldReleased> DecodeHeldReleased(std::string_view body) {
   released.id = ReadId(reader);
   released.offset = reader.I64();
   released.store_time_ms = reader.I64();
-  if (released.offset < 0 || released.queue < 0) reader.Fail();
+  if (!reader.rest().empty()) released.key_hash = reader.U64();
+  if (released.offset < 0 || released.queue < 0 || released.bytes() != body.size()) reader.Fail();
   FULMAR_RETURN_IF_ERROR(reader.Finish("release of a held message"));
   return released;
 }

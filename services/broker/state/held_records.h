@@ -12,6 +12,7 @@
 //
 //   kHeldMessage   u8 version=1 | u8 kind | u8 flags (1 released, 2 parked, 4 dated, 8 by topic) | u8 0 | u32 checks | i64 id | i64 due ms | message record
 //   kHeldReleased  u8 version=1, or 2 if packed | u8 kind | u32 topic_id | u32 queue | u32 tag hash | u32 message bytes | i64 id | i64 offset | i64 store time ms
+//                  | u64 key hash, unless that is 0
 //   kHeldDropped   u8 version=1 | u8 kind | u8 reason | u32 topic_id | i64 id
 //   kHeldUpdated   u8 version=1 | u8 flags (2 parked) | u32 checks | i64 id | i64 due ms
 //
@@ -64,6 +65,9 @@ struct HeldReleased {
   // It shares rows of the index with the other releases of its entry; from format version 5 on. The record must say so itself, because an
   // index that is built again may learn the format version only later.
   bool packed = false;
+  uint64_t key_hash = 0;  // This repeats MessageView::key_hash, because the record of the message may be gone when an index is built.
+
+  size_t bytes() const { return kHeldReleasedBytes + (key_hash != 0 ? sizeof key_hash : 0); }
 };
 std::string EncodeHeldReleased(const HeldReleased& released);
 void AppendHeldReleased(const HeldReleased& released, std::string& body);

@@ -123,6 +123,30 @@ TEST_F(IndexRowsTest, RetentionLeavesNoRowWhenItsStepsEndInsideRuns) {
   EXPECT_TRUE(index::QueueIndex(kv_).QueuesWithGroups().empty());
 }
 
+TEST_F(IndexRowsTest, FairKeysAreNoMessageGroupsAndLeaveNoRowWithTheirTopic) {
+  Add(log::RecordType::kTopicCopy, EncodeTopicCopy({.name = "t", .topic_id = 1, .queues = 1, .fair_key = "tenant"}));
+  const LogPosition first = end_;
+  const auto with_key = [](int64_t offset) {
+    std::string record = Message(0, offset) + std::string(kKeyHashBytes, '\0');
+    AddKeyHash(record.data(), record.size() - kKeyHashBytes, 7);
+    return record;
+  };
+  for (int64_t offset = 0; offset < 5000; ++offset) Add(log::RecordType::kMessage, with_key(offset));
+  Add(log::RecordType::kCarriedMessage, EncodeCarriedMessage({.position = first, .message = with_key(0)}));
+  EndEntry();
+  ShardState loaded(kv_);
+  ASSERT_TRUE(loaded.Load().ok());
+  for (ShardState* const state : {&state_, &loaded}) {
+    EXPECT_FALSE(state->FindTopic("t")->has_groups) << "its groups would become ordered";
+    EXPECT_TRUE(state->FindTopic("t")->queues[0]->has_keys());
+  }
+
+  Add(log::RecordType::kTopicDeleted, EncodeTopicDeleted({.topic_id = 1, .version = 1, .name = "t"}));
+  EndEntry();
+
+  for (const auto& [key, value] : kv_.Contents()) EXPECT_FALSE(std::string_view("obeq").contains(key[0])) << key[0];
+}
+
 // A queue with the offsets 0 to 39, stored a second apart in rows of ten, of which the index loses some silently.
 class LostRowsTest : public IndexRowsTest {
  protected:

@@ -24,7 +24,7 @@ using record_layout::kTopicIdAt, record_layout::kQueueAt, record_layout::kOffset
 constexpr size_t kTypeAt = 1, kFlagsAt = 2, kTagHashAt = 12, kBornTimeAt = 32;
 constexpr size_t kSizesAt = record_layout::kLengthsAt;
 constexpr size_t kParts = 7;
-constexpr uint16_t kHasDedupKey = 1, kHasGroup = 2, kHasSender = 4, kHasNumber = 8, kHasUser = 16;
+constexpr uint16_t kHasDedupKey = 1, kHasGroup = 2, kHasSender = 4, kHasNumber = 8, kHasUser = 16, kHasKeyHash = 32;
 constexpr size_t kMessageHeaderBytes = kSizesAt + kParts * sizeof(uint32_t);
 
 template <class T>
@@ -60,8 +60,8 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
   for (size_t part = 0; part < kParts; ++part) at += size_of(part);
   if (at > record.size()) return BadMessageRecord("of ", record.size(), " bytes has parts of ", at, " bytes");
   const auto flags = Load<uint16_t>(record, kFlagsAt);
-  if ((flags & ~(kHasDedupKey | kHasGroup | kHasSender | kHasNumber | kHasUser)) != 0) return BadMessageRecord("has flags ", flags, ", which this program does not know");
-  uint64_t group_hash = 0, sender = 0, sending_user = 0;
+  if ((flags & ~(kHasDedupKey | kHasGroup | kHasSender | kHasNumber | kHasUser | kHasKeyHash)) != 0) return BadMessageRecord("has flags ", flags, ", which this program does not know");
+  uint64_t group_hash = 0, sender = 0, sending_user = 0, key_hash = 0;
   std::string_view dedup_key;
   if ((flags & kHasGroup) != 0) {
     if (record.size() - at < sizeof group_hash) return BadMessageRecord("of ", record.size(), " bytes lacks its message group");
@@ -85,6 +85,12 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
     if (record.size() - at < kDedupKeyBytes) return BadMessageRecord("of ", record.size(), " bytes lacks its dedup key");
     dedup_key = record.substr(at, kDedupKeyBytes);
     at += kDedupKeyBytes;
+  }
+  if ((flags & kHasKeyHash) != 0) {
+    if (record.size() - at < kKeyHashBytes) return BadMessageRecord("of ", record.size(), " bytes lacks its fair key");
+    key_hash = Load<uint64_t>(record, at);
+    if (key_hash == 0) return BadMessageRecord("has a fair key without a hash");
+    at += kKeyHashBytes;
   }
   int64_t number = kNoNumber;
   if ((flags & kHasNumber) != 0) {
@@ -116,6 +122,7 @@ absl::StatusOr<MessageView> ParseMessageRecord(std::string_view record) {
                      .group_hash = group_hash,
                      .sender = sender,
                      .sending_user = sending_user,
+                     .key_hash = key_hash,
                      .number = number};
 }
 
@@ -194,6 +201,11 @@ void AddDedupKey(std::string& record, std::string_view key) {
 void AddDedupKey(char* record, size_t bytes, std::string_view key) {
   Store<uint16_t>(record, kFlagsAt, static_cast<uint16_t>(Load<uint16_t>({record, bytes}, kFlagsAt) | kHasDedupKey));
   key.copy(record + bytes, kDedupKeyBytes);
+}
+
+void AddKeyHash(char* record, size_t bytes, uint64_t hash) {
+  Store<uint16_t>(record, kFlagsAt, static_cast<uint16_t>(Load<uint16_t>({record, bytes}, kFlagsAt) | kHasKeyHash));
+  Store<uint64_t>(record, bytes, hash);
 }
 
 void AddNumber(std::string& record, int64_t number) {

@@ -31,6 +31,7 @@ inline constexpr int64_t kNoNumber = -1;
 //   u64 sender                          only with flag 4: ClientHash() of who sent it; half messages have one
 //   u64 user                            only with flag 16, from format version 5 on: CallingUser::hash() of who sent a half message
 //   dedup key                           16 bytes, only with flag 1: sent to a topic with a dedup window (dedup.h)
+//   u64 key_hash                        only with flag 32, from format version 5 on: sent to a topic with a fair key (fair_key.h)
 //   i64 number                          only with flag 8: its number in its channel
 struct MessageView {
   uint8_t type = 0;  // v2 MessageType number
@@ -45,6 +46,7 @@ struct MessageView {
   uint64_t group_hash = 0;  // of its message group; 0: it has none
   uint64_t sender = 0;      // of a half message; 0: not known. EncodeMessageRecord() leaves it out
   uint64_t sending_user = 0;  // the same
+  uint64_t key_hash = 0;       // EncodeMessageRecord() leaves it out, because each topic has its own rule.
   int64_t number = kNoNumber;  // EncodeMessageRecord() leaves it out
 };
 
@@ -68,6 +70,9 @@ void AddSendingUser(std::string& record, uint64_t user);
 void AddDedupKey(std::string& record, std::string_view key);
 // The same for a record of `bytes` that has room for kDedupKeyBytes more.
 void AddDedupKey(char* record, size_t bytes, std::string_view key);
+// This comes next, for a record of `bytes` that has room for kKeyHashBytes more.
+inline constexpr size_t kKeyHashBytes = sizeof(uint64_t);
+void AddKeyHash(char* record, size_t bytes, uint64_t hash);
 // After all else, to a record of `bytes` that has room for kChannelNumberBytes more.
 inline constexpr size_t kChannelNumberBytes = sizeof(int64_t);
 void AddNumber(char* record, size_t bytes, int64_t number);

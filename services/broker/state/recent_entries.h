@@ -44,7 +44,7 @@ class RecentEntries {
   }
 
  private:
-  static constexpr size_t kMin = 16, kUsual = 1024, kLong = 16384;  // 896 B, 56 KiB, 896 KiB
+  static constexpr size_t kMin = 16, kUsual = 1024, kLong = 16384;  // 1 KiB, 64 KiB, 1 MiB
   static constexpr int64_t kBusyMs = 500;
   [[gnu::noinline]] void Grow() {
     std::vector<index::QueueEntry> larger(ring_.empty() ? kMin : ring_.size() * 2);

@@ -269,7 +269,8 @@ void ShardState::AttachQueues(Topic& topic) {
             .length = static_cast<uint32_t>(record.body.size()),
             .tag_hash = message.tag_hash,
             .store_time_ms = message.store_time_ms,
-            .group = message.group_hash},
+            .group = message.group_hash,
+            .key = message.key_hash},
            changes);
   newest_store_ms_ = std::max(newest_store_ms_, message.store_time_ms);
   if (!message.dedup_key.empty()) ApplyDedupKey(message, {message.queue, message.offset}, record.position);
@@ -288,10 +289,9 @@ void ShardState::AddEntry(index::QueueId id, const index::QueueEntry& entry, Cha
   }
   entries_.Append(id, entry);
   queue.recent.Add(entry);
-  if (entry.group != 0) NoteInGroup(queue, entry, changes);
+  if (entry.fair_key() != 0) NoteInGroup(queue, entry, changes);
   if (queue.recent.WantsToBeLong()) LengthenRing(queue, entry.store_time_ms);
-  const bool has_single_row = queue.has_groups() && entry.offset < queue.groups->singles_below;
-  added_.entry_rows += queue.has_copies() ? 2 : has_single_row ? 1 : 0;
+  added_.entry_rows += queue.has_copies() ? 2 : queue.MayHaveSingleRow(entry.offset) ? 1 : 0;
   ++queue.counters.next;
   queue.newest_record = entry.position;
   queue.stored = true;
@@ -300,15 +300,15 @@ void ShardState::AddEntry(index::QueueId id, const index::QueueEntry& entry, Cha
 
 // Lets the ring of a busy queue grow, in place of one that is not busy any more if there are too many.
 [[gnu::noinline]] void ShardState::LengthenRing(Queue& queue, int64_t now_ms) {
-  constexpr size_t kMostLongRings = 16;  // of 900 KiB each
+  constexpr size_t kMostLongRings = 16;  // of 1 MiB each
   std::erase_if(with_long_rings_, [&](index::QueueId id) {
     Queue* const other = FindQueue(id);
     if (other != nullptr && other->recent.is_long() && !other->recent.IsIdle(now_ms)) return false;
     if (other != nullptr && other->recent.is_long()) other->recent.Clear();
     return true;
   });
-  // Message groups gain much more, so half of the rings are kept for them.
-  if (with_long_rings_.size() >= (queue.has_groups() ? kMostLongRings : kMostLongRings / 2)) return;
+  // Message groups and keys gain much more, so half of the rings are kept for them.
+  if (with_long_rings_.size() >= (queue.has_groups_or_keys() ? kMostLongRings : kMostLongRings / 2)) return;
   with_long_rings_.push_back(queue.id);
   queue.recent.Lengthen();
 }
@@ -345,7 +345,8 @@ absl::Status ShardState::ApplyHeldReleased(const log::AppliedRecord& record, Cha
             .length = released.message_bytes,
             .tag_hash = released.tag_hash,
             .store_time_ms = released.store_time_ms,
-            .held = released.id},
+            .held = released.id,
+            .key = released.key_hash},
            changes);
   return absl::OkStatus();
 }
@@ -441,6 +442,7 @@ void ShardState::RemoveQueues(uint32_t topic_id, LogPosition record, Changes& ch
     std::erase_if(changes.moved, [&it](const auto& moved) { return moved.first == it->second.get(); });
   }
   last_queue_ = nullptr;
+  index::QueueIndex::RemoveKeys(batch_, topic_id);
   channels_.RemoveTopic(topic_id, batch_);
   RemoveRowsOfGroups(topic_id, record);
 }
@@ -658,7 +660,7 @@ absl::StatusOr<bool> ShardState::TrimEntries(Queue& queue, LogPosition begin, si
   FULMAR_ASSIGN_OR_RETURN(const int64_t end, index_.FindByPosition(queue.id, {queue.counters.next, from}, begin));
   if (end == from) return true;
   int64_t to = end;
-  if (queue.has_groups()) {
+  if (queue.has_groups_or_keys()) {
     FULMAR_ASSIGN_OR_RETURN(to, TrimGroups(queue, from, end, left));
   }
   if (to > queue.counters.min) {

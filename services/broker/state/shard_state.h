@@ -45,7 +45,7 @@
 
 namespace fulmar::broker {
 
-// What the index has of the message groups of one queue (index/rows/group_index.h).
+// What the index has of the message groups of one queue, or of its fair keys (index/rows/group_index.h).
 struct GroupsOfQueue {
   int64_t singles_below = 0;  // no message from this offset on has a single row
   LogPosition newest;         // the value of its NewestInGroupKey(); 0: it has none
@@ -59,7 +59,9 @@ struct Queue {
   int64_t projected = 0;          // leader only: next offset to be given to a new message
   LogPosition newest_record;      // of its last message or counters record
   bool stored = false;            // it has a row in the index
+  bool has_fair_readers = false;  // Since this process began, a fair group has had progress in it. The log does not say this.
   std::unique_ptr<GroupsOfQueue> groups;  // null: none of its entries has a message group
+  std::unique_ptr<GroupsOfQueue> keys;    // The same for QueueEntry::key.
   int64_t next_in_index = 0;      // counters.next before the entry that is being applied
   bool touched = false;           // by the entry that is being applied
   RecentEntries recent;
@@ -82,7 +84,14 @@ struct Queue {
   }
   bool has_copies() const { return newest_copy.value != 0; }
   bool has_groups() const { return groups != nullptr; }
-  GroupsOfQueue& EnsureGroups() { return groups != nullptr ? *groups : *(groups = std::make_unique<GroupsOfQueue>()); }
+  bool has_keys() const { return keys != nullptr; }
+  bool has_groups_or_keys() const { return has_groups() || has_keys(); }
+  std::unique_ptr<GroupsOfQueue>& GroupsBy(index::Grouping by) { return by == index::Grouping::kKey ? keys : groups; }
+  GroupsOfQueue& EnsureGroups(index::Grouping by = index::Grouping::kMessageGroup) {
+    std::unique_ptr<GroupsOfQueue>& known = GroupsBy(by);
+    return known != nullptr ? *known : *(known = std::make_unique<GroupsOfQueue>());
+  }
+  bool MayHaveSingleRow(int64_t offset) const { return (has_groups() && offset < groups->singles_below) || (has_keys() && offset < keys->singles_below); }
   // Frees what it keeps of its entries if nobody has written to the queue since the last call.
   void DropIdleRing() {
     if (std::exchange(recent_seen, counters.next) == counters.next) ForgetEntries();
@@ -90,6 +99,7 @@ struct Queue {
   void ForgetEntries() {
     recent.Clear();
     if (groups != nullptr) groups->open_block = {};
+    if (keys != nullptr) keys->open_block = {};
   }
   void Edited() {
     ++edits;
@@ -246,6 +256,10 @@ class ShardState {
   const QueueEntries& index() const { return index_; }
   // The messages of one message group in [from, to), ascending, until `visit` returns false. Damage may cut it short.
   void ForEachOfGroup(Queue& queue, uint64_t group, int64_t from, int64_t to, index::GroupIndex::Visit visit);
+  // The same for the messages with one QueueEntry::fair_key(). Key 0 has no rows, so its search reads every entry on its way.
+  void ForEachOfKey(Queue& queue, uint64_t key, int64_t from, int64_t to, index::GroupIndex::Visit visit);
+  // Errors: NotFound (retention or compaction has removed the message), others (the index cannot be read).
+  absl::StatusOr<index::QueueEntry> EntryAt(const Queue& queue, int64_t offset) const;
   const HeldMessages& held() const { return held_; }
   const ChannelRows& channels() const { return channels_; }
   // Before a walk over several channels. Not said by the log, so equal logs may cut the runs of channels differently.
@@ -330,8 +344,10 @@ class ShardState {
   absl::Status ApplyHeldUpdated(const log::AppliedRecord& record, Changes& changes);
   // The next message of a queue has its place.
   void AddEntry(index::QueueId id, const index::QueueEntry& entry, Changes& changes);
-  // These six are in shard_state_groups.cc.
+  // These eight are in shard_state_groups.cc.
   absl::Status LoadGroups();
+  void ForEachInRows(Queue& queue, index::Grouping by, uint64_t hash, int64_t from, int64_t to, index::GroupIndex::Visit visit);
+  void ForEachWithoutKey(const Queue& queue, int64_t from, int64_t to, index::GroupIndex::Visit visit);
   void NoteInGroup(Queue& queue, const index::QueueEntry& entry, Changes& changes);
   absl::Status NoteInChannel(const MessageView& message, const log::AppliedRecord& record);
   // For a queue that the entry which is being applied has changed.

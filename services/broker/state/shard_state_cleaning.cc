@@ -34,14 +34,15 @@ absl::Status ShardState::ApplyCarried(const log::AppliedRecord& record, Changes&
                                 .store_time_ms = message.store_time_ms,
                                 .held = carried.held,
                                 .group = carried.held == 0 ? message.group_hash : 0,
-                                .copy = record.position};
+                                .copy = record.position,
+                                .key = message.key_hash};
   entries_.Replace(queue.id, entry);
   batch_.Put(index::QueueCarriedKey(queue.id), index::EncodeStored(record.position, {}));
   index::QueueCounters& counters = queue.counters;
   if (counters.min == counters.next || entry.offset < counters.min) counters.min = entry.offset;
   counters.next = std::max(counters.next, entry.offset + 1);
   queue.newest_copy = record.position;
-  if (entry.group != 0) NoteInGroup(queue, entry, changes);
+  if (entry.fair_key() != 0) NoteInGroup(queue, entry, changes);
   if (entry.group != 0) ReportDamage(NoteInChannel(message, record));
   queue.Edited();
   Touch(queue, changes);
@@ -51,7 +52,7 @@ absl::Status ShardState::ApplyCarried(const log::AppliedRecord& record, Changes&
 absl::Status ShardState::ApplyRemoved(const log::AppliedRecord& record) {
   FULMAR_ASSIGN_OR_RETURN(const MessagesRemoved removed, DecodeMessagesRemoved(record.body.view()));
   for (const MessagesRemoved::Message& message : removed.messages) {
-    entries_.Forget(removed.queue, {.offset = message.offset, .group = message.group});
+    entries_.Forget(removed.queue, {.offset = message.offset, .group = message.group, .key = message.key});
   }
   if (const auto queue = queues_.find(removed.queue); queue != queues_.end()) {
     queue->second->Edited();

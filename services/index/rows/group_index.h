@@ -16,7 +16,7 @@
 
 namespace fulmar::index {
 
-// Finds the messages of one message group in a queue.
+// Finds the messages of one message group in a queue, or those of one fair key (RowsOf() in queue_index.h).
 //
 // Up to format 2, each such message has a *single row*. From format 3 on, only carried messages get one, and
 // those of channels before format version 4. Others are written when their queue has filled a *block* of 4,096 offsets,

@@ -21,7 +21,8 @@ inline std::map<std::string, std::string> ComparableContents(const MemKv& kv,
   std::map<std::string, std::string> rows = kv.Contents();
   const std::string kind(1, GroupIndex::kBlockKind);
   for (auto row = rows.lower_bound(kind); row != rows.end() && row->first.starts_with(kind);) {
-    const QueueId queue = QueueOfKey(row->first);
+    QueueId queue = QueueOfKey(row->first);
+    queue.queue %= kQueuesOfKeys;
     const std::vector<QueueEntry> first = QueueIndex(kv).Read(queue, 0, INT64_MAX, 1).value();
     const int64_t begin = GroupIndex(kv, block_offsets).BeginOfRow(row->first);
     std::vector<GroupIndex::Member> members = GroupIndex::DecodeRow(row->second, begin).value();

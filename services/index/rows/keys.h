@@ -27,9 +27,10 @@
 //                                                             | id i64, only of a message that was held: its body lies where 'w' 'i' says
 //                                                             | group u64, only with a message group; then the id (or 0) is there, too
 //                                                             | position of its copy u64, only of a carried message; then id and group (or 0) are there
+//                                                             | hash of its fair key u64, only if it has one; then the three before it (or 0) are there
 //                                                             Or, from format 2 on, a run of entries that ends with this offset; see index/rows/queue_rows.h
 //   'r' topic_id u32 | queue u32                              stored: nothing; the queue has carried messages, the newest copy lies there
-//   'o', 'b' ...                                              the messages of each message group; see index/rows/group_index.h
+//   'o', 'b' ...                                              the messages of each message group and fair key; see index/rows/group_index.h
 //   'e' topic_id u32 | queue u32                              stored: nothing; in format 3, the queue's newest message with a message group lies there
 //   'c' topic_id u32 | queue u32                              stored: next offset i64 | minimum offset i64
 //   't' name                                                  stored: TopicDefinition
@@ -40,8 +41,10 @@
 //   'm' ...                                                   message ids and keys, to look messages up; see index/rows/key_index.h
 //   held messages (timers, half messages), a broker shard only; see broker/held_messages.h:
 //   'w' 'i' id u64                                            state of one held message
+//   'w' 's' id / 4096 u64                                     states of timers that were sent or released in format version 5; see broker/state/timer_buckets.h
 //   'w' 't' | 'h' | 'p'  due i64 ms | id u64                  nothing; timers, half messages, parked half messages, in the order of their time
-//   'w' 't' | 'h' | 'p'  255 | topic_id u32 | due | id        nothing; the same in the lane of their topic, if they were sent in format version 5
+//   'w' 't' | 'h' | 'p'  255 | topic_id u32 | due | id        nothing; the same in the lane of their topic, if they were sent in format version 5.
+//                                                             The timers of one 's' row share a row for each time: id % 4096 varint for each
 //   'w' 'b' position u64                                      id i64: whose body lies there | queue + 1 u32 | producer group u64, unless both are 0
 //   'w' 'd' position u64                                      id i64: who ended (was released or dropped) by the record there. If that is a packed release,
 //                                                             up to 63 ids of the releases before it in its entry come first
@@ -84,7 +87,7 @@ inline constexpr std::string_view kDefinitionCountersKey = "n";
 inline constexpr char kQueueEntryKind = 'q', kMessageGroupKind = 'o', kNewestInGroupKind = 'e';
 inline constexpr size_t kQueueEntryPrefixBytes = 9;  // up to the offset
 inline constexpr size_t kQueueEntryKeyBytes = 17;
-inline constexpr size_t kQueueEntryBytes = 24;  // 32 with the id of a held message, 40 with a message group, 48 with a copy
+inline constexpr size_t kQueueEntryBytes = 24;  // 32 with the id of a held message, 40 with a message group, 48 with a copy, 56 with a fair key
 
 std::string QueueEntryKey(QueueId queue, int64_t offset);
 std::string MessageGroupKey(QueueId queue, uint64_t group, int64_t offset);

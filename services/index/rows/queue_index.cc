@@ -19,10 +19,12 @@ std::string EncodeQueueEntry(const QueueEntry& entry) {
   writer.U32(entry.length);
   writer.U32(entry.tag_hash);
   writer.I64(entry.store_time_ms);
-  const bool carried = entry.copy.value != 0;
-  if (entry.held != 0 || entry.group != 0 || carried) writer.I64(entry.held);
-  if (entry.group != 0 || carried) writer.U64(entry.group);
-  if (carried) writer.I64(entry.copy.value);
+  // The row ends with the last of these that is not 0.
+  const int fields = entry.key != 0 ? 4 : entry.copy.value != 0 ? 3 : entry.group != 0 ? 2 : entry.held != 0 ? 1 : 0;
+  if (fields >= 1) writer.I64(entry.held);
+  if (fields >= 2) writer.U64(entry.group);
+  if (fields >= 3) writer.I64(entry.copy.value);
+  if (fields >= 4) writer.U64(entry.key);
   return bytes;
 }
 
@@ -38,12 +40,13 @@ absl::StatusOr<QueueEntry> DecodeQueueEntry(std::string_view key, std::string_vi
   entry.tag_hash = reader.U32();
   entry.store_time_ms = reader.I64();
   if (value.size() > kQueueEntryBytes) {
-    entry.held = reader.I64();
-    const bool has_group = value.size() > kQueueEntryBytes + sizeof entry.held;
-    if (has_group) entry.group = reader.U64();
-    const bool carried = !reader.rest().empty();
-    if (carried) entry.copy.value = reader.I64();
-    if (entry.held < 0 || (carried ? entry.copy.value <= 0 : has_group ? entry.group == 0 : entry.held == 0)) reader.Fail();
+    uint64_t last = 0;
+    const auto next = [&] { return reader.rest().empty() ? 0 : last = reader.U64(); };
+    entry.held = static_cast<int64_t>(next());
+    entry.group = next();
+    entry.copy.value = static_cast<int64_t>(next());
+    entry.key = next();
+    if (last == 0 || entry.held < 0 || entry.copy.value < 0) reader.Fail();
   }
   if (entry.offset < 0 || entry.position.value < 0) reader.Fail();
   if (absl::Status status = reader.Finish("queue entry"); !status.ok()) return status;
@@ -56,11 +59,15 @@ void QueueIndex::Append(KvBatch& batch, QueueId queue, const QueueEntry& entry) 
 }
 
 void QueueIndex::PutGroup(KvBatch& batch, QueueId queue, const QueueEntry& entry) {
-  if (entry.group != 0) batch.Put(MessageGroupKey(queue, entry.group, entry.offset), {});
+  for (const Grouping by : kGroupings) {
+    if (entry.hash(by) != 0) batch.Put(MessageGroupKey(RowsOf(queue, by), entry.hash(by), entry.offset), {});
+  }
 }
 
 void QueueIndex::ForgetGroup(KvBatch& batch, QueueId queue, const QueueEntry& entry) {
-  if (entry.group != 0) batch.Delete(MessageGroupKey(queue, entry.group, entry.offset));
+  for (const Grouping by : kGroupings) {
+    if (entry.hash(by) != 0) batch.Delete(MessageGroupKey(RowsOf(queue, by), entry.hash(by), entry.offset));
+  }
 }
 
 std::vector<QueueId> QueueIndex::QueuesWithGroups() const {
@@ -91,6 +98,16 @@ void QueueIndex::Remove(KvBatch& batch, QueueId queue) {
   batch.Delete(QueueCarriedKey(queue));
   batch.Delete(NewestInGroupKey(queue));
   GroupIndex::RemoveBlocks(batch, queue);
+}
+
+void QueueIndex::RemoveKeys(KvBatch& batch, uint32_t topic_id) {
+  for (const char kind : {kMessageGroupKind, kNewestInGroupKind, GroupIndex::kBlockKind}) {
+    std::string first(1, kind);
+    AppendBigEndian32(first, topic_id);
+    const std::string end = PrefixEnd(first);
+    AppendBigEndian32(first, kQueuesOfKeys);
+    batch.DeleteRange(first, end);
+  }
 }
 
 absl::StatusOr<std::vector<QueueEntry>> QueueIndex::Read(QueueId queue, int64_t from, int64_t to, size_t max) const {

@@ -16,6 +16,14 @@
 
 namespace fulmar::index {
 
+// The index finds the messages of a queue by each of these two hashes (group_index.h).
+enum class Grouping : uint8_t { kMessageGroup, kKey };
+inline constexpr Grouping kGroupings[] = {Grouping::kMessageGroup, Grouping::kKey};
+
+// The rows of keys have the same form as those of message groups. They stand under the queue's number plus this.
+inline constexpr int32_t kQueuesOfKeys = 1 << 30;
+inline QueueId RowsOf(QueueId queue, Grouping by) { return {queue.topic_id, by == Grouping::kKey ? queue.queue + kQueuesOfKeys : queue.queue}; }
+
 // Where one message of a queue lies in the log.
 struct QueueEntry {
   int64_t offset = 0;  // in its queue; part of the key
@@ -26,6 +34,10 @@ struct QueueEntry {
   int64_t held = 0;       // id of the held message that was released to this place (broker/held_messages.h); 0: `position` is the message
   uint64_t group = 0;     // hash of its message group; 0: it has none
   LogPosition copy;       // of a carried message, whose bytes lie there now; `position` stays its name. 0: it was never carried
+  uint64_t key = 0;       // This is the hash of its property if the topic had a fair key at the send, and 0 otherwise.
+  uint64_t hash(Grouping by) const { return by == Grouping::kKey ? key : group; }
+  // Fair groups take turns by this hash. It is 0 for a message that has neither.
+  uint64_t fair_key() const { return key != 0 ? key : group; }
   // The entry lasts as long as the segment with this position.
   LogPosition record() const { return copy.value != 0 ? copy : position; }
   friend bool operator==(const QueueEntry&, const QueueEntry&) = default;
@@ -50,8 +62,10 @@ class QueueIndex {
   static void Trim(KvBatch& batch, QueueId queue, int64_t from, int64_t to);
   // Forgets entries and counters: the topic is gone.
   static void Remove(KvBatch& batch, QueueId queue);
+  // Remove() leaves the rows of keys. This forgets them for all queues of the topic at once.
+  static void RemoveKeys(KvBatch& batch, uint32_t topic_id);
 
-  // These three are about the single rows of message groups (group_index.h). The first returns the queues that have any.
+  // These three are about the single rows of message groups and keys (group_index.h). The first returns RowsOf() the queues that have any.
   std::vector<QueueId> QueuesWithGroups() const;
   static void PutGroup(KvBatch& batch, QueueId queue, const QueueEntry& entry);
   static void ForgetGroup(KvBatch& batch, QueueId queue, const QueueEntry& entry);

@@ -12,8 +12,8 @@ namespace {
 
 constexpr uint64_t kRunMark = uint64_t{1} << 63;  // no position has this bit
 constexpr size_t kRunCountAt = 8;
-constexpr uint8_t kNewGap = 1, kNewLength = 2, kNewTag = 4, kNewTime = 8, kNewGroup = 16, kNewHeld = 32;
-constexpr uint8_t kAllRunFlags = 63;
+constexpr uint8_t kNewGap = 1, kNewLength = 2, kNewTag = 4, kNewTime = 8, kNewGroup = 16, kNewHeld = 32, kNewKey = 64;
+constexpr uint8_t kAllRunFlags = 127;
 
 // Sums and differences are unsigned, so that any numbers wrap around instead of overflowing.
 uint64_t BitsOf(int64_t number) { return static_cast<uint64_t>(number); }
@@ -33,6 +33,7 @@ uint64_t EndOfBody(const QueueEntry& entry) { return BitsOf(entry.position.value
   }
   if ((flags & kNewGroup) != 0) entry.group = in.U64();
   if ((flags & kNewHeld) != 0) entry.held = static_cast<int64_t>(BitsOf(entry.held) + BitsOf(in.SignedVarint()));
+  if ((flags & kNewKey) != 0) entry.key = in.U64();
   if (flags > kAllRunFlags || (entry.position.value | entry.held) < 0 || length != entry.length) in.Fail();
 }
 
@@ -104,7 +105,8 @@ void RowPacker::Encode(const QueueEntry& before, const QueueEntry& entry) {
   const auto later_ms = static_cast<int64_t>(BitsOf(entry.store_time_ms) - BitsOf(before.store_time_ms));
   const int flags = (gap != gap_ ? kNewGap : 0) | (entry.length != before.length ? kNewLength : 0) |
                     (entry.tag_hash != before.tag_hash ? kNewTag : 0) | (later_ms != 0 ? kNewTime : 0) |
-                    (entry.group != before.group ? kNewGroup : 0) | (entry.held != before.held ? kNewHeld : 0);
+                    (entry.group != before.group ? kNewGroup : 0) | (entry.held != before.held ? kNewHeld : 0) |
+                    (entry.key != before.key ? kNewKey : 0);
   gap_ = gap;
   ByteWriter out(run_);
   out.U8(static_cast<uint8_t>(flags));
@@ -114,6 +116,7 @@ void RowPacker::Encode(const QueueEntry& before, const QueueEntry& entry) {
   if ((flags & kNewTime) != 0) out.SignedVarint(later_ms);
   if ((flags & kNewGroup) != 0) out.U64(entry.group);
   if ((flags & kNewHeld) != 0) out.SignedVarint(entry.held - before.held);
+  if ((flags & kNewKey) != 0) out.U64(entry.key);
 }
 
 }  // namespace fulmar::index

@@ -23,6 +23,7 @@
 //            8  store time - that of the entry before, signed varint
 //           16  message group, u64
 //           32  id of the held message - that of the entry before, signed varint; from format version 5 on
+//           64  hash of the fair key, u64; from format version 5 on
 namespace fulmar::index {
 
 inline constexpr int64_t kMaxRunEntries = 256;

@@ -34,10 +34,11 @@ void QueueWriter::Remove(QueueId queue) {
 absl::Status QueueWriter::CloseBlocks(QueueId queue, int64_t old_end, int64_t new_end) {
   const int64_t begin = groups_.BeginOfBlock(old_end), end = groups_.BeginOfBlock(new_end);
   if (begin == end) return absl::OkStatus();
-  std::vector<GroupIndex::Member> members;
+  std::vector<GroupIndex::Member> members, with_keys;
   const auto add = [&](const QueueEntry& entry) {
-    if (entry.group != 0 && entry.copy.value == 0 && entry.offset < end && !IsEdited(queue, entry.offset))
-      members.push_back({entry.group, entry.offset});
+    if (entry.fair_key() == 0 || entry.copy.value != 0 || entry.offset >= end || IsEdited(queue, entry.offset)) return;
+    if (entry.group != 0) members.push_back({entry.group, entry.offset});
+    if (entry.key != 0) with_keys.push_back({entry.key, entry.offset});
   };
   if (!removed_.contains(queue)) {
     FULMAR_ASSIGN_OR_RETURN(const auto stored, QueueIndex(kv_).Read(queue, begin, old_end, SIZE_MAX));
@@ -48,6 +49,7 @@ absl::Status QueueWriter::CloseBlocks(QueueId queue, int64_t old_end, int64_t ne
     for (size_t i = chain.first; chain.queue == queue && i != kNoLink; i = appended_[i].next) add(appended_[i].entry);
   }
   groups_.PutBlocks(batch_, queue, members);
+  groups_.PutBlocks(batch_, RowsOf(queue, Grouping::kKey), with_keys);
   return absl::OkStatus();
 }
 
@@ -73,14 +75,17 @@ bool QueueWriter::IsEdited(QueueId queue, int64_t offset) const {
 
 // A replaced entry gets a single row, because it may belong to a block that was closed without it.
 absl::Status QueueWriter::EditGroupRows(QueueId queue, const Edits& edits) {
-  std::vector<GroupIndex::Member> members;
-  for (const auto& [offset, edit] : edits) {
-    if (edit.entry.group == 0) continue;
-    members.push_back({edit.entry.group, offset});
+  for (const auto& [offset, edit] : edits)
     (edit.is_forgotten ? QueueIndex::ForgetGroup : QueueIndex::PutGroup)(batch_, queue, edit.entry);
-  }
   if (removed_.contains(queue)) return absl::OkStatus();
-  return groups_.RemoveFromBlocks(batch_, queue, members);
+  for (const Grouping by : kGroupings) {
+    std::vector<GroupIndex::Member> members;
+    for (const auto& [offset, edit] : edits) {
+      if (edit.entry.hash(by) != 0) members.push_back({edit.entry.hash(by), offset});
+    }
+    FULMAR_RETURN_IF_ERROR(groups_.RemoveFromBlocks(batch_, RowsOf(queue, by), members));
+  }
+  return absl::OkStatus();
 }
 
 [[gnu::flatten]] void QueueWriter::PackAppended() {

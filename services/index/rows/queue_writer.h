@@ -30,12 +30,12 @@ class QueueWriter {
   void PackHeld() { packs_held_ = true; }
   // Adds an entry at any offset, or replaces the one that is there.
   void Replace(QueueId queue, const QueueEntry& entry);
-  // Forgets the entry with this offset and message group, if there is one.
+  // Forgets the entry with this offset, message group and key, if there is one.
   void Forget(QueueId queue, const QueueEntry& entry);
   // Forgets the queue's entries and counters.
   void Remove(QueueId queue);
 
-  // Right before Finish(): the batch moves the end of a queue that has message groups. This writes the
+  // Right before Finish(): the batch moves the end of a queue that has message groups or keys. This writes the
   // blocks that it closes (group_index.h). Errors: as Finish().
   absl::Status CloseBlocks(QueueId queue, int64_t old_end, int64_t new_end);
   // Completes the batch. Errors: DataLoss (a damaged row: do not write the batch).
