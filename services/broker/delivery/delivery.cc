@@ -116,6 +116,7 @@ void Delivery::Start(std::unique_ptr<WaitingReceive> receive, const std::string&
     return Refuse(std::move(receive->done), errors::ConsumerGroupNotFound(absl::StrCat("group '", group_name, "' was deleted")));
   }
   if (absl::Status possible = CheckReceiveOfChannels(*group, topic, receive->command); !possible.ok()) return Refuse(std::move(receive->done), std::move(possible));
+  if (absl::Status possible = CheckFairness(*group, topic); !possible.ok()) return Refuse(std::move(receive->done), std::move(possible));
   if (receive->command.starts_at) StartAt(*receive->command.starts_at, *group, topic, receive->command.client);
   const absl::StatusOr<Subscription*> entered = Enter(*group, topic, receive->command.client, Consumers::Subscribes::kBefore);
   if (!entered.ok()) return Refuse(std::move(receive->done), entered.status());
@@ -271,7 +272,7 @@ void Delivery::WakeTopic(uint32_t topic_id) {
 }
 
 void Delivery::WakeGroup(std::string_view group) {
-  for (const uint64_t id : consumers_.IdsOfGroup(group)) Wake(*consumers_.Find(id));
+  consumers_.ForEachOfGroup(group, [this](Subscription& subscription) { Wake(subscription); });
 }
 
 void Delivery::WakeAll() {
@@ -280,7 +281,8 @@ void Delivery::WakeAll() {
 
 void Delivery::WakeForRoom(Subscription& subscription) {
   retry_finder_.OnChange(subscription.id);
-  if (subscription.suspects.HasWorkingClients() || subscription.channels() != nullptr) Wake(subscription);
+  if (!subscription.suspects.empty() || subscription.channels() != nullptr) Wake(subscription);
+  if (subscription.waiting.has_aside()) Wake(subscription);
   if (without_room_.empty()) return;
   consumers_.ForEachOfGroup(subscription.group_name(), [this](Subscription& other) {
     if (without_room_.erase(other.id) > 0) Wake(other);
@@ -288,7 +290,7 @@ void Delivery::WakeForRoom(Subscription& subscription) {
 }
 
 HoldBacks::Verdict Delivery::VerdictOn(Subscription& subscription, const WaitingReceive& receive) {
-  if (!subscription.suspects.empty()) subscription.suspects.Update(consumers_, receive.client, context_.NowMs());
+  if (!subscription.suspects.empty()) subscription.suspects.Update(receive.client, context_.NowMs());
   return hold_backs_.OfReceive(subscription, receive);
 }
 
@@ -301,8 +303,14 @@ bool Delivery::Obey(Subscription& subscription, const HoldBacks::Verdict& verdic
 
 bool Delivery::IsBusyWithSuspect(Subscription& subscription, uint64_t client) {
   if (subscription.suspects.empty()) return false;
-  subscription.suspects.Update(consumers_, client, context_.NowMs());
+  subscription.suspects.Update(client, context_.NowMs());
   return !Obey(subscription, hold_backs_.OfSuspects(subscription, client));
+}
+
+bool Delivery::WasKeptBySuspects(Subscription& subscription, uint64_t client) {
+  if (subscription.suspects.empty() || !subscription.suspects.NoteNothingTaken(consumers_, client, context_.NowMs())) return false;
+  if (!IsBusyWithSuspect(subscription, client)) Wake(subscription);
+  return true;
 }
 
 void Delivery::RunWoken() {
@@ -323,6 +331,7 @@ void Delivery::RunWoken() {
 // Who waits longest comes first. Where members ask for different things, one that finds nothing does not keep the others waiting.
 void Delivery::Serve(Subscription& subscription) {
   if (!context_.MayDeliver()) return;  // woken when it may again
+  FollowPaces(subscription);
   if (subscription.channels() != nullptr) return ServeChannels(subscription);
   int32_t budget = context_.options.scan_budget;
   absl::InlinedVector<uint64_t, 4> satisfied;  // takers for which there is nothing more
@@ -340,6 +349,7 @@ void Delivery::Serve(Subscription& subscription) {
       ++at;
       continue;
     }
+    if (!FitToMember(subscription, *receive)) continue;
     const int32_t before = budget;
     const Pass pass = Fill(subscription, *receive, verdict.room, budget);
     // A message that is in memory takes less than a visit.
@@ -348,7 +358,7 @@ void Delivery::Serve(Subscription& subscription) {
       receive->scanning = true;
       return Wake(subscription);
     }
-    if (pass == Pass::kNothing && IsBusyWithSuspect(subscription, receive->client)) continue;
+    if (pass == Pass::kNothing && WasKeptBySuspects(subscription, receive->client)) continue;
     if (pass == Pass::kNothing) {
       satisfied.push_back(receive->taker);
       if (satisfied.size() >= subscription.takers.all().size()) break;
@@ -374,14 +384,16 @@ void Delivery::Serve(Subscription& subscription) {
 }
 
 bool Delivery::IsFull(const WaitingReceive& receive, uint64_t bytes) const {
-  return receive.taken.size() >= static_cast<size_t>(receive.command.max_messages) || bytes >= context_.options.max_batch_bytes;
+  return std::ssize(receive.taken) >= receive.most || bytes >= context_.options.max_batch_bytes;
 }
 
 Delivery::Pass Delivery::Fill(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget) {
   receive.pass_wall_ms = absl::ToUnixMillis(context_.env.clock.Now());
+  if (!subscription.suspects.GetsNewMessages(receive.client)) room = 0;
   if (const Pass retries = FillWithRetries(subscription, receive, budget); retries != Pass::kNothing) return retries;
   if (subscription.topic->definition.type == index::TopicType::kPriority) return FillByPriority(subscription, receive, room, budget);
   if (subscription.ordered()) return FillInOrder(subscription, receive, room, budget);
+  if (subscription.turns() != nullptr) return FillFairly(subscription, receive, room, budget);
   const size_t queues = subscription.queues().size();
   if (queues == 0) return Pass::kNothing;
   uint64_t bytes = 0;
@@ -427,10 +439,16 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
   if (queue.loan.IsLent(context_)) return Taken::kQueueWaits;
   const Flight* const flight = queue.progress.Find(offset);
   const bool was_open = flight == nullptr;
-  const bool alone = !was_open && queue.subscription.suspects.GoesAlone(*flight);
-  if (alone && (!receive.taken.empty() || (receive.command.auto_renew && !queue.subscription.suspects.AskToWork(consumers_, receive.client, context_.NowMs())))) {
-    bytes = context_.options.max_batch_bytes;
-    return Taken::kNoRoom;
+  Suspects& suspects = queue.subscription.suspects;
+  const bool concerns_suspects = suspects.Concern(flight);
+  const Suspects::Asker asker{.client = receive.client, .command = receive.command, .has_taken = !receive.taken.empty()};
+  if (concerns_suspects) [[unlikely]] {
+    const Suspects::Ruling ruling = suspects.Ask(consumers_, asker, {queue.number, offset}, context_.NowMs());
+    if (ruling == Suspects::Ruling::kPassQueue) return Taken::kQueueWaits;
+    if (ruling == Suspects::Ruling::kEndAnswer) {
+      bytes = context_.options.max_batch_bytes;
+      return Taken::kNoRoom;
+    }
   }
   const absl::StatusOr<const index::QueueEntry*> found = consumers_.Entry(queue, offset);
   if (!found.ok() && absl::IsNotFound(found.status())) {
@@ -474,10 +492,11 @@ Delivery::Taken Delivery::Take(SubscribedQueue& queue, int64_t offset, WaitingRe
       return Decline(queue, offset, receive, looks);
     }
   }
-  bytes = alone ? context_.options.max_batch_bytes : bytes + looks.bytes;
+  bytes += looks.bytes;
   TakenMessage& taken = HoldFor(receive, queue, *entry, std::move(body));
   taken.matches = matches;
   taken.was_open = was_open;
+  if (concerns_suspects && suspects.NoteTaken(asker, {queue.number, offset}, context_.NowMs())) bytes = context_.options.max_batch_bytes;
   return Taken::kHeld;
 }
 
@@ -532,6 +551,7 @@ void Delivery::StartReads(WaitingReceive& receive) {
   receive.taken_from = receive.taken.front().queue->subscription.id;
   if (receive.unread.empty()) return Finish(receive);
   receive.reading = true;
+  NoteReading(receive);
   if (NeedsSieve(receive)) return ReadWithSieve(receive);
   ReadMessages(context_, std::exchange(receive.unread, {}), [this, id = receive.id](std::vector<MessageToRead> messages) { OnRead(id, std::move(messages)); });
 }
@@ -594,6 +614,7 @@ void Delivery::Finish(WaitingReceive& receive) {
   Subscription& taken_from = *consumers_.Find(receive.taken_from);
   AddHandles(context_, taken_from, receive.command, out);
   Remember(taken_from, receive, out);
+  NoteAnswer(taken_from, receive, out, now_ms);
   clients_.Sent(receive.client, now_ms, receive.command.auto_renew);
   const std::unique_ptr<WaitingReceive> answered = parked_.Remove(receive.id);
   context_.observer().OnDelivered(taken_from.topic_name(), subscription->group_name(), out.size(), bytes, redelivered);
@@ -708,8 +729,6 @@ void Delivery::Deliver(TakenMessage& taken, const WaitingReceive& receive, Group
     queue.progress.CountEarlier(taken.offset, std::min(RetriesOf(message), queue.subscription.group->definition.retry.max_attempts - 1));
     taken.body = common::SharedBytes(EncodeAsOriginal(message, receive.command.topic));
   }
-  delivery.alone = receive.command.auto_renew && queue.subscription.suspects.GoesAlone(*queue.progress.Find(taken.offset));
-  if (delivery.alone) queue.subscription.suspects.BeginWork(receive.client, {queue.queue.id.queue, taken.offset}, delivery.now_ms);
   delivery.again = taken.again;
   delivery.serial = context_.NextSerial();
   HandOut(taken, receive, delivery.serial, queue.progress.Deliver(taken.offset, delivery).attempt, out);

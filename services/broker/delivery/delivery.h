@@ -84,6 +84,20 @@ class Delivery {
   Pass Fill(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget);
   Pass FillByPriority(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget);
   Pass FillInOrder(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget);
+  // Fair groups: delivery_in_turns.cc.
+  static absl::Status CheckFairness(const Group& group, const Topic& topic);
+  Pass FillFairly(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget);
+  // Moves the fronts of the queues. Returns whether one of them has stopped before its end.
+  bool LookForKeys(Subscription& subscription, int32_t& budget);
+  // What a member may hold: delivery_at_pace.cc. This returns how many messages of the subscription the receive may take now.
+  int64_t RoomOfMember(Subscription& subscription, const WaitingReceive& receive);
+  // Sets `receive.most` for a pass. False: its member is full, and the receive has left the line. It waits aside, or has been answered.
+  bool FitToMember(Subscription& subscription, WaitingReceive& receive);
+  // Call it before a pass. It puts the receives back into the line whose members may have room.
+  void FollowPaces(Subscription& subscription);
+  void WatchPaces(Subscription& subscription);
+  void NoteReading(const WaitingReceive& receive);
+  static void NoteAnswer(Subscription& from, const WaitingReceive& receive, const std::vector<Delivered>& answer, int64_t now_ms);
   // Channels: delivery_of_channels.cc.
   static absl::Status CheckReceiveOfChannels(const Group& group, const Topic& topic, const ReceiveCommand& command);
   void ServeChannels(Subscription& subscription);
@@ -106,6 +120,8 @@ class Delivery {
   bool Obey(Subscription& subscription, const HoldBacks::Verdict& verdict);
   // Whether the client gets nothing of this subscription now because of a suspect.
   bool IsBusyWithSuspect(Subscription& subscription, uint64_t client);
+  // Call it when a receive has found nothing. True: suspects may be the reason, so other receives may find something.
+  bool WasKeptBySuspects(Subscription& subscription, uint64_t client);
   // The index or the body of a message cannot be read.
   void NoteUnreadable(Subscription& subscription);
   static bool IsOut(const Subscription& subscription, uint64_t batch, const DeliveredBatches::Message& message);

@@ -104,7 +104,7 @@ void Delivery::PassSieve(ReceiveId id, Sieve sieve) {
   if (receive == nullptr || !context_.MayDeliver()) return;
   Subscription& subscription = *consumers_.Find(receive->subscription);
   const HoldBacks::Verdict verdict = VerdictOn(subscription, *receive);
-  if (!Obey(subscription, verdict)) return;
+  if (!Obey(subscription, verdict) || !FitToMember(subscription, *receive)) return;
   int32_t budget = BudgetOfSieve(context_.options);
   sieve_ = &sieve;
   const Pass pass = Fill(subscription, *receive, verdict.room, budget);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "services/broker/groups/waiting_work.h"
+#include "services/broker/queue/key_turns.h"
 
 namespace fulmar::broker {
 namespace {
@@ -105,6 +106,9 @@ std::vector<HoldBack> HoldBacks::Report(const Subscription& subscription) const 
     return queue->loan.ChangesHands(context_) && queue->progress.Lag(queue->queue.counters.next) > 0;
   };
   if (std::ranges::any_of(subscription.queues(), waits_for_hands)) reasons.push_back(HoldBack::kQueueChangesHands);
+  if (subscription.turns() != nullptr && subscription.turns()->AreAllAtLimit())
+    reasons.push_back(HoldBack::kKeysAtLimit);
+  if (subscription.waiting.has_aside()) reasons.push_back(HoldBack::kMemberFull);
   const ChannelReaders* const channels = subscription.channels();
   if (channels != nullptr && !channels->loads_from && channels->members.size() == 0)
     reasons.push_back(HoldBack::kNoChannels);

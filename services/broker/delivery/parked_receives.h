@@ -36,6 +36,7 @@ struct WaitingReceive {
   ReceiveCommand command;
   Done<std::vector<Delivered>> done;
   int64_t deadline_ms = 0;
+  int64_t most = 0;           // how many messages this pass may take for it (Delivery::FitToMember())
   int64_t pass_wall_ms = 0;   // the wall clock when its last pass began
   uint64_t client = 0;
   uint64_t subscription = 0;  // Subscription::id

@@ -16,8 +16,11 @@ void WaitingLine::AddFirst(uint64_t receive) {
 
 // It is mostly the first one. Thousands that time out together must not each search the line.
 void WaitingLine::Remove(uint64_t receive) {
-  if (!empty() && receives_.front() == receive) {
+  if (!receives_.empty() && receives_.front() == receive) {
     receives_.pop_front();
+  } else if (const auto aside = aside_.find(receive); aside != aside_.end()) {
+    aside_by_client_.erase({aside->second, receive});
+    aside_.erase(aside);
   } else {
     std::erase(receives_, receive);
   }
@@ -29,9 +32,30 @@ void WaitingLine::RemoveAt(size_t at) {
   UpdateIndex();
 }
 
+void WaitingLine::SetAside(uint64_t receive, uint64_t client) {
+  Remove(receive);
+  aside_.emplace(receive, client);
+  aside_by_client_.emplace(client, receive);
+  UpdateIndex();
+}
+
+void WaitingLine::BringBack(uint64_t client) {
+  auto it = aside_by_client_.lower_bound({client, 0});
+  for (; it != aside_by_client_.end() && it->first == client; it = aside_by_client_.erase(it)) {
+    receives_.push_back(it->second);
+    aside_.erase(it->second);
+  }
+}
+
+void WaitingLine::BringAllBack() {
+  for (const auto& [receive, client] : aside_) receives_.push_back(receive);
+  aside_.clear();
+  aside_by_client_.clear();
+}
+
 void WaitingLine::UpdateIndex() {
   if (empty()) index_.erase({of_.topic_id, of_.id});
-  if (size() == 1) index_.try_emplace({of_.topic_id, of_.id}, &of_);
+  if (size() + aside_.size() == 1) index_.try_emplace({of_.topic_id, of_.id}, &of_);
 }
 
 }  // namespace fulmar::broker

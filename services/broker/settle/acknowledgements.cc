@@ -196,6 +196,10 @@ bool Acknowledgements::RepeatIfLate(const Target& target, const ClientRef& clien
   return true;
 }
 
+void Acknowledgements::NoteFinished(const Target& target, int64_t now_ms) {
+  if (const Flight* const flight = target.queue->progress.Find(target.handle.offset)) target.queue->subscription.paces.NoteFinished(*flight, 1, now_ms);
+}
+
 absl::Status Acknowledgements::AckOne(const Target& target, int64_t now_ms) {
   GroupQueue& progress = target.queue->progress;
   const bool is_of_last_leader = !context_.IsOwn(target.handle) && progress.ordered() != nullptr && IsOfLastLeader(target.handle);
@@ -204,6 +208,7 @@ absl::Status Acknowledgements::AckOne(const Target& target, int64_t now_ms) {
   if (dead_letters_.Moving(*target.queue, target.handle.offset)) return Refuse("the message is being moved to the dead letters");
   // So that a repeat of this acknowledgement is not taken for a late one.
   if (is_of_last_leader) progress.ordered()->NoteSettledAtLastLeader(target.handle.offset);
+  NoteFinished(target, now_ms);
   if (progress.Acknowledge(target.handle.offset, now_ms)) return absl::OkStatus();
   changes_.Changed(*target.queue);
   return Refuse("an earlier message of its message group was processed again meanwhile, so this one comes again too");
@@ -289,6 +294,7 @@ void Acknowledgements::ChangeInvisible(const ChangeInvisibleCommand& command, Do
   const absl::StatusOr<absl::Duration> invisible = command.pauses ? PauseFor(command.invisible_duration)
                                                                   : InvisibleFor(command.invisible_duration, known, queue.subscription.group->definition.retry, context_.options);
   if (!invisible.ok()) return std::move(done)(invisible.status());
+  NoteFinished(*target, now_ms);
   handle.term = context_.term;
   handle.serial = context_.NextSerial();
   queue.progress.Reschedule(handle.offset, handle.attempt, now_ms, now_ms + absl::ToInt64Milliseconds(*invisible), handle.serial);
@@ -321,6 +327,7 @@ void Acknowledgements::ForwardToDeadLetter(const DeadLetterCommand& command, Don
   }
   if (OutlastsCrashes(target->queue->progress, target->handle.offset)) done = OnceKept(progress_, std::move(done));
   target->queue->subscription.failures.NoteFailed(command.client.client_id, target->handle.attempt, context_.NowMs());
+  NoteFinished(*target, context_.NowMs());
   dead_letters_.Move(*target->queue, target->handle.offset, std::move(done));
 }
 

@@ -61,6 +61,8 @@ class Acknowledgements {
   };
   Acked AckAll(const AckCommand& command, int64_t now_ms);
   absl::Status AckOne(const Target& target, int64_t now_ms);
+  // Tells the pace of its member that a listener is done with the message. Call it before the flight changes.
+  static void NoteFinished(const Target& target, int64_t now_ms);
   // For each outcome that a listener reports. True: later messages of the message group come again.
   enum class Listener { kFinished, kGaveUp };
   bool RepeatIfLate(const Target& target, const ClientRef& client, Listener listener);
@@ -88,7 +90,7 @@ class Acknowledgements {
   struct Settlement;
   absl::Status SettleAll(const SettleCommand& command, Settlement& settlement);
   // Ends up to `count` messages of a run at once, from `first` on, and returns how many. SettleOne() decides about the rest.
-  uint32_t AcknowledgeRun(const Target& first, uint32_t count, Trace::Batch& traced);
+  uint32_t AcknowledgeRun(const Target& first, uint32_t count, int64_t now_ms, Trace::Batch& traced);
   // False: the handle no longer counts for this message.
   bool SettleOne(const SettleCommand& command, const Target& target, Settlement& settlement, Trace::Batch& traced);
   absl::Status Postpone(const SettleCommand& command, const Target& target, const Settlement& settlement);

@@ -134,7 +134,7 @@ absl::Status Acknowledgements::SettleAll(const SettleCommand& command, Settlemen
       const absl::StatusOr<Target> target = TargetIn(*subscription, handle);
       const bool begins_run = std::exchange(tried_end, index + count) <= index && count > 1;
       const bool at_once = begins_run && target.ok() && command.action == SettleCommand::Action::kDone;
-      const uint32_t ended = at_once ? AcknowledgeRun(*target, count, traced) : 0;
+      const uint32_t ended = at_once ? AcknowledgeRun(*target, count, settlement.now_ms, traced) : 0;
       settlement.acknowledged += ended;
       if (ended > 0 || (target.ok() && SettleOne(command, *target, settlement, traced))) {
         changed.Add(*target->queue);
@@ -155,14 +155,19 @@ absl::Status Acknowledgements::SettleAll(const SettleCommand& command, Settlemen
   return absl::OkStatus();
 }
 
-uint32_t Acknowledgements::AcknowledgeRun(const Target& first, uint32_t count, Trace::Batch& traced) {
+uint32_t Acknowledgements::AcknowledgeRun(const Target& first, uint32_t count, int64_t now_ms, Trace::Batch& traced) {
   SubscribedQueue& queue = *first.queue;
   const ReceiptHandle& handle = first.handle;
   for (ReceiptHandle each = handle; each.offset < handle.offset + count; ++each.offset, ++each.serial) {
     if (!context_.IsOwn(each) || dead_letters_.Moving(queue, each.offset)) return 0;
   }
+  const Flight* const known = queue.progress.Find(handle.offset);
+  if (known == nullptr) return 0;
+  const Flight flight = *known;
   const uint32_t ended = queue.progress.AcknowledgeRun(handle.offset, handle.serial, count);
-  if (ended > 0) traced.AddAll(queue.queue.id, handle.offset, handle.offset + ended, handle.attempt);
+  if (ended == 0) return 0;
+  queue.subscription.paces.NoteFinished(flight, ended, now_ms);
+  traced.AddAll(queue.queue.id, handle.offset, handle.offset + ended, handle.attempt);
   return ended;
 }
 
@@ -181,6 +186,7 @@ bool Acknowledgements::SettleOne(const SettleCommand& command, const Target& tar
   }
   if (command.action == Action::kDeadLetter) {
     if (target.state == GroupQueue::Handle::kStale && !moving) return false;
+    NoteFinished(target, settlement.now_ms);
     if (target.state != GroupQueue::Handle::kDone) dead_letters_.Move(queue, handle.offset, settlement.BeginPart());
     return true;
   }
@@ -221,6 +227,7 @@ absl::Status Acknowledgements::Postpone(const SettleCommand& command, const Targ
   }
   const int64_t now_ms = settlement.now_ms, until_ms = now_ms + absl::ToInt64Milliseconds(time);
   if (!keeps) {
+    NoteFinished(target, now_ms);
     target.queue->progress.Reschedule(handle.offset, handle.attempt, now_ms, until_ms, context_.NextSerial());
     if (pauses) target.queue->progress.NotePause(handle.offset);
     EndWaitAtExpiry(*target.queue, handle.offset);
