@@ -15,6 +15,8 @@
 #include "services/broker/groups/progress_match.h"
 #include "services/broker/groups/removed_messages.h"
 #include "services/broker/groups/restored_flights.h"
+#include "services/broker/queue/fair_queue.h"
+#include "services/broker/queue/key_turns.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
@@ -45,6 +47,7 @@ bool CutAtEndOf(const Queue& queue, index::QueueProgress& copy) {
 
 bool HasOldOrder(const Subscription& subscription) {
   return subscription.ordered() != GetsInOrder(*subscription.group, *subscription.topic) ||
+         (subscription.turns() != nullptr) != index::IsFair(subscription.group->definition, subscription.topic->definition) ||
          (subscription.channels() != nullptr) != subscription.ShouldSelectChannels();
 }
 
@@ -61,26 +64,28 @@ Consumers::~Consumers() = default;
 
 void Consumers::Adopt(std::vector<index::QueueProgress> progress) {
   earlier_groups_ = context_.state.groups_added();
-  std::vector<ShardState::ProgressId> ids;
+  std::vector<PlaceId> ids;
   for (index::QueueProgress& entry : progress) {
     if (entry.topic_id == 0) continue;  // it has notes, not progress
     if (entry.deleted) {
       first_sequence_ = std::max(first_sequence_, entry.sequence);
       continue;
     }
-    ShardState::ProgressId id{entry.group, {entry.topic_id, entry.queue}, entry.instance, 0};
-    Adopted& waiting = WaitingIn(entry.topic_id);
-    auto it = waiting.find(id);
-    if (it == waiting.end()) {
-      ids.push_back(id);
-      waiting.emplace(std::move(id), std::move(entry));
+    common::CountVisits(1);
+    PlaceId id = PlaceOf(entry);
+    WaitingPlace& waiting = WaitingIn(entry.topic_id)[id];
+    Revise(id, waiting);
+    if (const auto known = waiting.copies.find(entry.queue); known == waiting.copies.end()) {
+      waiting.TryAdd(std::move(entry));
+      if (ids.empty() || ids.back() != id) ids.push_back(std::move(id));
     } else {
-      const bool changes = it->second.replaces_changes || entry.replaces_changes;
-      if (it->second.sequence < entry.sequence) it->second = std::move(entry);
-      it->second.replaces_changes = changes;
+      const bool changes = known->second.replaces_changes || entry.replaces_changes;
+      waiting.seen = std::max(waiting.seen, entry.seen);
+      if (known->second.sequence < entry.sequence) known->second = std::move(entry);
+      known->second.replaces_changes = changes;
     }
   }
-  GivePlaces(ids);
+  GivePlaces(ids, Queues::kNow);
 }
 
 common::SlicedWork Consumers::AdoptInSlices(std::vector<index::QueueProgress> progress) {
@@ -109,9 +114,16 @@ common::SlicedWork Consumers::RestoreAside(index::QueueProgress& copy, Restored&
   Queue* const queue = context_.state.FindQueue(id);
   if (group == nullptr || topic == nullptr || queue == nullptr || index::SelectsChannels(group->definition, topic->definition)) co_return;
   Restored made{.queue = queue, .min = queue->counters.min, .edits = queue->edits, .sequence = copy.sequence};
-  if (GetsInOrder(*group, *topic)) made.groups = MessageGroupsOf(context_.state, *queue);
-  if (made.groups != nullptr) made.progress = std::make_unique<OrderedQueue>(0, *made.groups);
-  if (made.groups == nullptr) made.progress = std::make_unique<GroupQueue>(0);
+  if (index::IsFair(group->definition, topic->definition)) {
+    std::unique_ptr<MessageKeys> keys = FairKeysOf(context_.state, *queue);
+    made.progress = std::make_unique<FairQueue>(0, *keys);
+    made.groups = std::move(keys);
+  } else if (GetsInOrder(*group, *topic)) {
+    made.groups = MessageGroupsOf(context_.state, *queue);
+    made.progress = std::make_unique<OrderedQueue>(0, *made.groups);
+  } else {
+    made.progress = std::make_unique<GroupQueue>(0);
+  }
   const bool is_as_stored = CutAtEndOf(*queue, copy);
   for (common::SlicedWork work = made.progress->RestoreInSlices(copy, TimesOfRestore(context_, context_.NowMs())); !work.Resume();) {
     co_yield 0;
@@ -130,52 +142,75 @@ Consumers::Restored* Consumers::FindRestored(const Subscription& subscription, c
   if (found == restored_.end()) return nullptr;
   Restored& aside = found->second;
   const bool fits = aside.progress != nullptr && aside.queue == &queue && aside.min == queue.counters.min && aside.edits == queue.edits &&
-                    aside.sequence == copy.sequence && subscription.channels() == nullptr && subscription.ordered() == (aside.groups != nullptr);
+                    aside.sequence == copy.sequence && subscription.channels() == nullptr &&
+                    subscription.ordered() == (aside.progress->ordered() != nullptr) && (subscription.turns() != nullptr) == (aside.progress->fair() != nullptr);
   return fits ? &aside : nullptr;
 }
 
 void Consumers::AdoptWaiting(const std::string& only) {
-  std::vector<ShardState::ProgressId> ids;
-  for (auto it = adopted_.lower_bound({only, {}, "", 0}); it != adopted_.end() && (only.empty() || it->first.group == only);) {
-    if (index::IsHiddenName(it->first.group)) it = adopted_.lower_bound({index::PrefixEnd(std::string(index::kHiddenPrefix)), {}, "", 0});
+  std::vector<PlaceId> ids;
+  for (auto it = adopted_.lower_bound({only, 0, ""}); it != adopted_.end() && (only.empty() || it->first.group == only);) {
+    if (index::IsHiddenName(it->first.group)) it = adopted_.lower_bound({index::PrefixEnd(std::string(index::kHiddenPrefix)), 0, ""});
     else ids.push_back((it++)->first);
   }
-  GivePlaces(ids);
+  const bool is_under_way = !without_queues_.empty();
+  GivePlaces(ids, Queues::kLater);
+  if (is_under_way || without_queues_.empty()) return;
+  Slices::Run(context_, life_.watch(), common::Work::kGroups, [this] {
+    for (const common::SliceBudget budget; !without_queues_.empty() && !budget.spent();) {
+      const uint64_t id = *without_queues_.begin();
+      if (Find(id) == nullptr) without_queues_.erase(id);  // Its topic was deleted again.
+    }
+    return without_queues_.empty();
+  });
 }
 
-void Consumers::GivePlaces(const std::vector<ShardState::ProgressId>& ids) {
-  struct Known {
-    Group* group;
-    Topic* topic;
-    BroadcastInstances::Instance* instance;
-  };
-  std::vector<Known> known;
-  const ShardState::ProgressId* last = nullptr;
-  for (const ShardState::ProgressId& id : ids) {
-    common::CountVisits(1);
-    // A client of a broadcast group was last seen when the newest of its copies says.
-    const ShardState::ProgressId* const before = std::exchange(last, &id);
-    if (before != nullptr && id.instance.empty() && before->instance.empty() && before->queue.topic_id == id.queue.topic_id && before->group == id.group) continue;
-    Group* group = context_.state.FindGroup(id.group);
-    Topic* topic = context_.state.FindTopic(id.queue.topic_id);
-    if (group == nullptr || topic == nullptr) continue;
-    BroadcastInstances::Instance* const instance = id.instance.empty() ? nullptr : RestoreInstance(adopted_.at(id));
-    known.push_back({group, topic, instance});
-  }
-  for (const Known& one : known) {
+void Consumers::GivePlaces(const std::vector<PlaceId>& ids, Queues queues) {
+  for (const PlaceId& id : ids) {
+    Group* const group = context_.state.FindGroup(id.group);
+    Topic* const topic = context_.state.FindTopic(id.topic_id);
+    const auto waiting = adopted_.find(id);
+    if (group == nullptr || topic == nullptr || waiting == adopted_.end()) continue;
+    BroadcastInstances::Instance* const instance = id.instance.empty() ? nullptr : RestoreInstance(id, waiting->second.seen);
+    if (queues == Queues::kLater) {
+      common::CountVisits(1);
+      const OfGroup::key_type key{instance == nullptr ? 0 : instance->id, id.topic_id};
+      const auto places = groups_.find(id.group);
+      const Subscription* const known = places != groups_.end() && places->second.contains(key) ? places->second.at(key).get() : nullptr;
+      if (known == nullptr || IsOfDeletedTopic(*known)) {
+        without_queues_.insert(AddPlace(*group, *topic, instance).id);
+        continue;
+      }
+      if (without_queues_.contains(known->id)) continue;
+    }
     const uint64_t before = last_id_;
-    Subscription& subscription = Ensure(*one.group, *one.topic, one.instance);
+    Subscription& subscription = Ensure(*group, *topic, instance);
     if (subscription.id > before) continue;
-    for (Queue* const queue : one.topic->queues) {  // the shard has heard only now that the topic has more of them
-      if (subscription.queues().Find(queue->id.queue) == nullptr) ContinueAdopted(subscription, *queue, /*own_start=*/0, BasisOf(subscription));
+    for (Queue* const queue : topic->queues) {  // the shard has heard only now that the topic has more of them
+      if (subscription.queues().Find(queue->id.queue) != nullptr) continue;
+      if (SubscribedQueue* const made = ContinueAdopted(subscription, *queue, /*own_start=*/0, BasisOf(subscription))) on_restored_(*made);
     }
   }
 }
 
-BroadcastInstances::Instance* Consumers::RestoreInstance(const index::QueueProgress& progress) {
+bool Consumers::EnsureQueues(Subscription& subscription) {
+  if (!without_queues_.contains(subscription.id)) return true;
+  if (!subscription.HasDefinitionsIn(context_.state)) return false;
+  without_queues_.erase(subscription.id);
+  Begin(subscription, Subscribes::kNow);
+  common::CountVisits(2 + 2 * subscription.queues().size());
+  return true;
+}
+
+bool Consumers::HasPlaceWithoutQueues(std::string_view group) const {
+  const auto places = without_queues_.empty() ? groups_.end() : groups_.find(group);
+  return places != groups_.end() && std::ranges::any_of(places->second, [this](const auto& each) { return without_queues_.contains(each.second->id); });
+}
+
+BroadcastInstances::Instance* Consumers::RestoreInstance(const PlaceId& place, absl::Time seen) {
   const int64_t now_ms = context_.NowMs();
-  const absl::Duration ago = context_.env.clock.Now() - progress.seen;
-  return instances_.Restore(progress.group, progress.instance, now_ms - absl::ToInt64Milliseconds(std::max(ago, absl::ZeroDuration())), now_ms);
+  const absl::Duration ago = context_.env.clock.Now() - seen;
+  return instances_.Restore(place.group, place.instance, now_ms - absl::ToInt64Milliseconds(std::max(ago, absl::ZeroDuration())), now_ms);
 }
 
 void Consumers::SetHadConsumer(Subscription& place, bool had) {
@@ -207,6 +242,9 @@ absl::StatusOr<Subscription*> Consumers::Enter(Group& group, Topic& topic, const
     return &subscription;
   }
   FULMAR_RETURN_IF_ERROR(NeedsAllChannels(group.definition, topic.definition, "broadcast"));
+  // Where a newcomer begins depends on the queues of all other clients, which one step cannot restore.
+  if (HasPlaceWithoutQueues(group.definition.name) && Find(group.definition.name, topic.definition.topic_id, instance_id) == nullptr)
+    return errors::TooManyRequests(absl::StrCat("the broadcast group '", group.definition.name, "' is getting its progress back; a new client can join in a moment"));
   return broadcast_starts_->Enter(group, topic, client, when);
 }
 
@@ -220,6 +258,11 @@ Subscription* Consumers::Find(std::string_view group, uint32_t topic_id, uint64_
 Subscription* Consumers::Find(uint64_t id) {
   auto it = by_id_.find(id);
   return it == by_id_.end() ? nullptr : Current(*it->second);
+}
+
+const Subscription* Consumers::Peek(uint64_t id) const {
+  const auto it = by_id_.find(id);
+  return it == by_id_.end() || IsOfDeletedTopic(*it->second) ? nullptr : it->second;
 }
 
 Subscription* Consumers::After(uint64_t id) {
@@ -250,17 +293,23 @@ Subscription& Consumers::Ensure(Group& group, Topic& topic, BroadcastInstances::
     if (HasOldOrder(*known)) Reorder(*known);
     return *known;
   }
+  Subscription& subscription = AddPlace(group, topic, instance);
+  Begin(subscription, when);
+  return subscription;
+}
+
+Subscription& Consumers::AddPlace(Group& group, Topic& topic, BroadcastInstances::Instance* instance) {
   DropOfDeletedTopics(group.definition.name);
-  std::unique_ptr<Subscription>& subscription = groups_[group.definition.name][{instance_id, topic_id}];
-  subscription = std::make_unique<Subscription>(++last_id_, group, topic, instance, topic_changes_, with_waiting_);
-  by_id_[subscription->id] = subscription.get();
-  of_topic_[{topic_id, subscription->id}] = subscription.get();
-  const bool continues = adopted_.contains({group.definition.name, {topic_id, 0}, "", 0});  // with its stored filters
-  if (instance == nullptr && !continues) orphaned_filters_.GiveTo(group.definition.name, topic.definition.name, subscription->takers);
-  on_added_(*subscription);
-  if (subscription->channels() != nullptr) on_selects_channels_(*subscription);
-  Begin(*subscription, when);
-  return *subscription;
+  auto made = std::make_unique<Subscription>(++last_id_, group, topic, instance, topic_changes_, with_waiting_);
+  Subscription& subscription = *made;
+  groups_[group.definition.name][{subscription.instance_id(), subscription.topic_id}] = std::move(made);
+  by_id_[subscription.id] = &subscription;
+  of_topic_[{subscription.topic_id, subscription.id}] = &subscription;
+  // Progress that waits has its stored filters.
+  if (instance == nullptr && FirstWaitingCopy(subscription) == nullptr) orphaned_filters_.GiveTo(group.definition.name, topic.definition.name, subscription.takers);
+  on_added_(subscription);
+  if (subscription.channels() != nullptr) on_selects_channels_(subscription);
+  return subscription;
 }
 
 void Consumers::Arrives(const Topic& topic, Since since) {
@@ -274,7 +323,7 @@ Subscription* Consumers::AddReader(Group& group, Topic& topic, const index::Queu
   if (group.deleting || Find(group.definition.name, topic_id, BroadcastInstances::IdOf(elsewhere.instance)) != nullptr) return nullptr;
   if (elsewhere.instance.empty()) return &Ensure(group, topic);
   if (!IsArriving(topic_id)) return nullptr;
-  Subscription& place = Ensure(group, topic, RestoreInstance(elsewhere), Subscribes::kElsewhere);
+  Subscription& place = Ensure(group, topic, RestoreInstance(PlaceOf(elsewhere), elsewhere.seen), Subscribes::kElsewhere);
   broadcast_starts_->BeginReaderElsewhere(place);
   return &place;
 }
@@ -309,7 +358,7 @@ void Consumers::FollowOrders(const Changes& changes, Receives receives) {
   for (const std::string& group : changes.groups) std::ranges::copy(IdsOfGroup(group), std::back_inserter(ids));
   std::vector<uint64_t> outdated;
   for (const uint64_t id : ids) {
-    const Subscription* const subscription = Find(id);
+    const Subscription* const subscription = Peek(id);
     if (subscription != nullptr && (HasOldOrder(*subscription) || (!subscription->in_use() && !subscription->waiting.empty()))) outdated.push_back(id);
   }
   const auto reorder = [this](Subscription& subscription) { Reorder(subscription); };
@@ -332,19 +381,19 @@ void Consumers::Begin(Subscription& subscription, Subscribes when) {
   const std::optional<Basis> basis = BasisOf(subscription);
   // The last leader may have ended before it wrote a broadcast client's place in a queue that had just got its first message.
   std::optional<absl::Time> was_there;
-  if (instance != nullptr) {
-    const auto adopted = adopted_.find({subscription.group_name(), {subscription.topic_id, 0}, instance->client_id, 0});
-    if (adopted != adopted_.end()) was_there = adopted->second.seen - kQueuesAreAddedWithin;
-  }
+  if (const index::QueueProgress* const first = instance == nullptr ? nullptr : FirstWaitingCopy(subscription)) was_there = first->seen - kQueuesAreAddedWithin;
   const absl::Time start = instance != nullptr ? absl::InfinitePast() : basis ? basis->start : StartTimeOf(context_, *subscription.group, subscription.topic_id);
   const bool latest = instance != nullptr || start != absl::InfinitePast();
   // Without stored progress, the next leader finds a queue's first messages by the start. That fails if this is unknown, or lies ahead of the shard's clock.
   const bool start_is_found_again = start == absl::InfinitePast() || (start > absl::UnixEpoch() && start <= context_.env.clock.Now());
+  std::vector<SubscribedQueue*> restored, changed;
   for (Queue* const queue : subscription.topic->queues) {
     const bool is_unused = queue->counters.next == 0;
     int64_t begin = std::max(queue->counters.min, queue->doomed_below);
     if (instance != nullptr && !is_unused) begin = BeginOf(*instance, *queue, when);
-    if (ContinueAdopted(subscription, *queue, begin, basis) || (is_unused && queue->id.queue > 0 && start_is_found_again)) continue;
+    SubscribedQueue* const continued = ContinueAdopted(subscription, *queue, begin, basis);
+    if (continued != nullptr) restored.push_back(continued);
+    if (continued != nullptr || (is_unused && queue->id.queue > 0 && start_is_found_again)) continue;
     if (latest && instance == nullptr) begin = BeginOf(*subscription.group, *queue);
     if (was_there) {
       common::CountVisits(common::kVisitsPerLookUp);
@@ -352,8 +401,11 @@ void Consumers::Begin(Subscription& subscription, Subscribes when) {
     }
     SubscribedQueue& made = AddQueue(subscription, *queue, begin, basis);
     if (latest) made.writes.Keep();
-    if (was_there) on_changed_(made, ProgressWrite::kSoon);
+    if (was_there) changed.push_back(&made);
   }
+  // The rules may look the subscription up, and so they hear of it only when it has all its queues.
+  for (SubscribedQueue* const queue : restored) on_restored_(*queue);
+  for (SubscribedQueue* const queue : changed) on_changed_(*queue, ProgressWrite::kSoon);
 }
 
 SubscribedQueue& Consumers::AddQueue(Subscription& subscription, Queue& queue, int64_t cursor, const std::optional<Basis>& basis, Restored* restored) {
@@ -366,31 +418,33 @@ SubscribedQueue& Consumers::AddQueue(Subscription& subscription, Queue& queue, i
   return made;
 }
 
-bool Consumers::ContinueAdopted(Subscription& subscription, Queue& queue, int64_t own_start, const std::optional<Basis>& basis) {
-  if (adopted_.empty()) return false;
-  const auto adopted = adopted_.find({subscription.group_name(), queue.id, std::string(subscription.client_id()), 0});
-  if (adopted == adopted_.end()) return false;
-  if (!IsProgressOf(*subscription.group, adopted->second)) {  // the shard has heard of the group after its claim
-    first_sequence_ = std::max(first_sequence_, adopted->second.sequence);
-    adopted_.erase(adopted);
-    return false;
+SubscribedQueue* Consumers::ContinueAdopted(Subscription& subscription, Queue& queue, int64_t own_start, const std::optional<Basis>& basis) {
+  if (adopted_.empty()) return nullptr;
+  const auto waiting = adopted_.find(subscription.place());
+  if (waiting == adopted_.end()) return nullptr;
+  Revise(waiting->first, waiting->second);
+  const auto taken = waiting->second.copies.extract(queue.id.queue);
+  if (waiting->second.copies.empty()) adopted_.erase(waiting);
+  if (taken.empty()) return nullptr;
+  index::QueueProgress& copy = taken.mapped();
+  if (!IsProgressOf(*subscription.group, copy)) {  // the shard has heard of the group after its claim
+    first_sequence_ = std::max(first_sequence_, copy.sequence);
+    return nullptr;
   }
-  Restored* const restored = FindRestored(subscription, queue, adopted->second);
-  SubscribedQueue& made = AddQueue(subscription, queue, own_start, BasisOfAdopted(adopted->second, basis), restored);
+  Restored* const restored = FindRestored(subscription, queue, copy);
+  SubscribedQueue& made = AddQueue(subscription, queue, own_start, BasisOfAdopted(copy, basis), restored);
   if (restored == nullptr) {
-    index::CutAt(queue.counters.next, adopted->second);
-    Restore(made, adopted->second);
+    index::CutAt(queue.counters.next, copy);
+    Restore(made, copy);
   } else {
-    common::Discard(adopted->second.lines, context_.env.reader);
-    common::Discard(adopted->second.in_flight, context_.env.reader);
-    adopted->second.in_flight = std::move(restored->in_batches);
-    RestoreRules(made, adopted->second);
+    common::Discard(copy.lines, context_.env.reader);
+    common::Discard(copy.in_flight, context_.env.reader);
+    copy.in_flight = std::move(restored->in_batches);
+    RestoreRules(made, copy);
   }
-  made.writes.ContinueFrom(adopted->second);
-  adopted_.erase(adopted);
+  made.writes.ContinueFrom(copy);
   ReportRemoved(context_, subscription, PassRemovedMessages(made));
-  on_restored_(made);
-  return true;
+  return &made;
 }
 
 SubscribedQueue& Consumers::QueueOf(Subscription& subscription, int64_t number) {
@@ -428,7 +482,7 @@ void Consumers::ExpectMembers(Subscription& subscription) const {
   const bool moved = !topic.closed.empty() && topic.closed.front().shard != context_.options.name;
   const auto* const stored = context_.state.subscriptions().Find({subscription.group_name(), topic.topic_id});
   const bool was_deleted = stored != nullptr && stored->removed;  // with the filters of members that may still be there
-  if ((moved || was_deleted) && !adopted_.contains({subscription.group_name(), {topic.topic_id, 0}, "", 0})) {
+  if ((moved || was_deleted) && FirstWaitingCopy(subscription) == nullptr) {
     // The move may be long over, so members that read by offset do not stop for this.
     subscription.takers.ExpectOthers(Takers::From::kEarlierLeader, now_ms + absl::ToInt64Milliseconds(context_.options.filter_memory));
   } else if (heard_all_ms > now_ms && subscription.group->number <= earlier_groups_) {
@@ -495,6 +549,7 @@ std::unique_ptr<SubscribedQueue> Consumers::MakeQueue(Subscription& subscription
   std::unique_ptr<MessageGroups> groups;
   if (subscription.channels() != nullptr) groups = ChannelStoreOf(context_, channel_writes_, subscription, queue);
   else if (subscription.ordered()) groups = MessageGroupsOf(context_.state, queue);
+  else if (subscription.turns() != nullptr) groups = FairKeysOf(context_.state, queue);
   return std::make_unique<SubscribedQueue>(subscription, queue, cursor, std::move(groups));
 }
 
@@ -518,7 +573,9 @@ void Consumers::BeginAgain(Subscription& own, absl::FunctionRef<bool(SubscribedQ
 
 void Consumers::Reorder(Subscription& subscription) {
   if (!subscription.HasDefinitionsIn(context_.state) || !HasOldOrder(subscription)) return;
-  const bool begins_again = subscription.ordered_ || subscription.ShouldSelectChannels();
+  const bool is_fair = index::IsFair(subscription.group->definition, subscription.topic->definition);
+  const bool begins_again = (subscription.ordered_ && !is_fair) || subscription.channels() != nullptr || subscription.ShouldSelectChannels();
+  subscription.turns_ = is_fair ? std::make_shared<KeyTurns>() : nullptr;
   subscription.ordered_ = GetsInOrder(*subscription.group, *subscription.topic);
   subscription.channels_ = subscription.ShouldSelectChannels() ? std::make_unique<ChannelReaders>() : nullptr;
   if (subscription.channels() != nullptr) on_selects_channels_(subscription);
@@ -529,7 +586,7 @@ void Consumers::Reorder(Subscription& subscription) {
     const std::unique_ptr<SubscribedQueue> old = Renew(queue, queue->progress.cursor());
     queue->fallbacks = old->fallbacks;
     if (subscription.channels() == nullptr) queue->skipped = std::move(old->skipped);
-    if (!begins_again) queue->progress.ordered()->TakeOver(old->progress);
+    if (!begins_again) queue->progress.TakeOver(old->progress);
     const std::optional<int64_t> repeats_from = subscription.ordered() ? std::optional(queue->progress.cursor()) : std::nullopt;
     if (begins_again) queue->reset_mark = ResetMark(context_.term, context_.serials, repeats_from);  // what was out is void, also for later leaders
     queue->progress.ContinueCounts(old->progress.counts(), GapsIn(*subscription.topic));
@@ -640,8 +697,9 @@ void Consumers::Clear() {
   common::Discard(of_topic_, context_.env.reader);
   common::Discard(by_id_, context_.env.reader);
   common::Discard(groups_, context_.env.reader);
-  common::Discard(adopted_, context_.env.reader);
-  for (auto& [topic_id, kept] : kept_) common::Discard(kept, context_.env.reader);
+  DiscardWaiting(adopted_);
+  for (auto& [topic_id, kept] : kept_) DiscardWaiting(kept);
+  without_queues_.clear();
   kept_.clear();
   common::Discard(left_places_, context_.env.reader);
   deleted_topics_.clear();
@@ -658,8 +716,8 @@ void Consumers::Clear() {
 absl::StatusOr<const index::QueueEntry*> Consumers::Entry(SubscribedQueue& queue, int64_t offset) {
   if (const index::QueueEntry* recent = queue.queue.recent.Find(offset); recent != nullptr) {
     if (queue.read_ahead.empty()) return recent;
-    // An ordered group goes back and forth between its front and the messages that wait below it.
-    const OrderedQueue* const order = queue.progress.ordered();
+    // An ordered or fair group goes back and forth between its front and the messages that wait below it.
+    const OrderedQueue* const order = queue.progress.in_lines();
     if (order == nullptr || order->waiting() == 0 || !queue.read_ahead.Reaches(order->cursor())) queue.read_ahead.Free();
     return recent;
   }

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -31,6 +32,7 @@ class BroadcastStarts;
 // Every group's progress in every topic of this shard: what the claim returned, and what came since. Leader only.
 //
 // Whatever it gives out is up to date. A change to a topic, or its deletion, reaches the subscriptions in slices, but one that is looked up gets it first. Only ForEachWithWaiting() and predicates see it before.
+// A topic or group that comes back gets all its places at once. Their queues follow in slices, or at a look-up.
 // A new order is the exception, whether it comes from the group or from the type of the topic. Many rules look at all places of a group in one step, so a look-up does not reorder.
 // The receives of such a subscription end at once. It is reordered in slices, or by Ensure(), which the next receive passes.
 class Consumers {
@@ -67,6 +69,8 @@ class Consumers {
   Subscription* Find(std::string_view group, uint32_t topic_id, uint64_t instance = 0);
   Subscription* Find(uint64_t id);
   Subscription* Find(const PlaceId& place) { return Find(place.group, place.topic_id, place.instance.empty() ? 0 : BroadcastInstances::IdOf(place.instance)); }
+  // For lists of names and ids. The subscription may lack its queues, and changes of its topic.
+  const Subscription* Peek(uint64_t id) const;
   // The one with the next higher id, or null.
   Subscription* After(uint64_t id);
   Subscription* NextOfTopic(uint32_t topic_id, uint64_t after_id);
@@ -124,7 +128,7 @@ class Consumers {
   void RemoveTopic(uint32_t topic_id, const std::string& name, Progress progress);
   void ReturnTopic(uint32_t topic_id);
   // Ends the places of a group that has lost the name `from`. Their progress waits under its new name.
-  // If that is the name of a deleted group, the progress is copied in slices, of which OnEnded() tells.
+  // It is copied in slices, of which OnEnded() tells.
   Ended RenameGroup(const std::string& from, const Group& group);
   void CopyProgressBy(absl::AnyInvocable<index::QueueProgress(SubscribedQueue&)> copy) { copy_progress_ = std::move(copy); }
   // A copy with this sequence is on its way.
@@ -198,11 +202,14 @@ class Consumers {
   void ForEachOfTopic(uint32_t topic_id, F f) {
     for (auto it = of_topic_.lower_bound({topic_id, FirstIdOfTopic(topic_id)}); it != of_topic_.end() && it->first.first == topic_id; ++it) Visit(*it->second, f);
   }
+  // It passes over the places of broadcast clients that still lack their queues, because no client has used these since they came back.
   template <class F>
   void ForEachOfGroup(std::string_view group, F f) {
     auto it = groups_.find(group);
     if (it == groups_.end()) return;
-    for (auto& [key, subscription] : it->second) Visit(*subscription, f);
+    for (auto& [key, subscription] : it->second) {
+      if (subscription->instance == nullptr || !without_queues_.contains(subscription->id)) Visit(*subscription, f);
+    }
   }
 
   // The index entry of `offset`, from memory if it can be; null when there is none (any more). Good until the next call.
@@ -226,6 +233,21 @@ class Consumers {
     std::shared_ptr<BroadcastInstances::OfGroup> instances;
     std::unique_ptr<Subscription> place;
   };
+  // The progress of a place that is not in use yet.
+  struct WaitingPlace {
+    // What has happened to the place, and is not yet in its copies. The later one includes the earlier one.
+    enum class Lacks { kNothing, kReturn, kRenaming };
+    std::map<int32_t, index::QueueProgress> copies;  // by queue
+    absl::Time seen = absl::InfinitePast();          // the latest that a copy says
+    Lacks lacks = Lacks::kNothing;
+
+    // Returns the copy of that queue, and whether it is the given one. If it is not, `copy` stays as it is.
+    std::pair<index::QueueProgress&, bool> TryAdd(index::QueueProgress&& copy) {
+      seen = std::max(seen, copy.seen);
+      const auto [own, is_new] = copies.try_emplace(int32_t{copy.queue}, std::move(copy));
+      return {own->second, is_new};
+    }
+  };
   // Leaves `aside` without progress if the copy's group, topic or queue is not there.
   common::SlicedWork RestoreAside(index::QueueProgress& copy, Restored& aside);
   // Null unless restored_ has this copy, and fits the subscription and the queue as they are now.
@@ -235,6 +257,7 @@ class Consumers {
   // Every subscription that is given out passes here. Null: its topic was deleted.
   Subscription* Current(Subscription& subscription) {
     if (IsOfDeletedTopic(subscription)) return nullptr;
+    if (!without_queues_.empty() && !EnsureQueues(subscription)) return nullptr;
     topic_changes_.ApplyTo(subscription);
     return &subscription;
   }
@@ -244,8 +267,14 @@ class Consumers {
     if (Current(subscription) != nullptr) f(subscription);
   }
   void AddOut(Subscription& subscription, int64_t more);
+  // Makes a subscription without queues, and enters it in all tables.
+  Subscription& AddPlace(Group& group, Topic& topic, BroadcastInstances::Instance* instance);
+  // False: it has none, and its group or topic has just gone.
+  bool EnsureQueues(Subscription& subscription);
+  bool HasPlaceWithoutQueues(std::string_view group) const;
   // Those of `ids` whose group and topic the shard knows get their place.
-  void GivePlaces(const std::vector<ShardState::ProgressId>& ids);
+  enum class Queues { kNow, kLater };
+  void GivePlaces(const std::vector<PlaceId>& ids, Queues queues);
   // Of all groups, if `only` is empty.
   void AdoptWaiting(const std::string& only);
   // One that is ordered from now on keeps what is out; one that is not any more begins again at its lowest open message. Both get new SubscribedQueues.
@@ -254,8 +283,8 @@ class Consumers {
   // Gives a new subscription its progress.
   void Begin(Subscription& subscription, Subscribes when);
   SubscribedQueue& AddQueue(Subscription& subscription, Queue& queue, int64_t cursor, const std::optional<Basis>& basis, Restored* restored = nullptr);
-  // False: no earlier leader has left any in that queue.
-  bool ContinueAdopted(Subscription& subscription, Queue& queue, int64_t own_start, const std::optional<Basis>& basis);
+  // Null: no earlier leader has left any in that queue. Otherwise the caller tells `on_restored_`.
+  SubscribedQueue* ContinueAdopted(Subscription& subscription, Queue& queue, int64_t own_start, const std::optional<Basis>& basis);
   std::optional<Basis> BasisOf(const Subscription& subscription) const;
   void FollowOrders(const Changes& changes, Receives receives);
   std::unique_ptr<SubscribedQueue> MakeQueue(Subscription& subscription, Queue& queue, int64_t cursor);
@@ -264,7 +293,7 @@ class Consumers {
   void ExpectMembers(Subscription& subscription) const;
   // The first message that was stored then or later.
   int64_t FirstSince(absl::Time time, const Queue& queue) const;
-  BroadcastInstances::Instance* RestoreInstance(const index::QueueProgress& progress);
+  BroadcastInstances::Instance* RestoreInstance(const PlaceId& place, absl::Time seen);
   // Puts a queue with new progress at `cursor` into the place of `queue`, and returns the old one.
   std::unique_ptr<SubscribedQueue> Renew(std::unique_ptr<SubscribedQueue>& queue, int64_t cursor);
   // ending_places.cc
@@ -286,17 +315,22 @@ class Consumers {
   void Unlist(Subscription& subscription, Ended& ended);
   void FreeDropped();
   // kept_places.cc
-  using Adopted = common::GrowingMap<ShardState::ProgressId, index::QueueProgress>;
+  using Adopted = common::GrowingMap<PlaceId, WaitingPlace>;
   // Where progress waits for its place.
   Adopted& WaitingIn(uint32_t topic_id);
-  std::vector<index::QueueProgress> TakeWaitingOf(std::string_view group);
+  // Null if no progress in the topic's first queue waits for this place.
+  const index::QueueProgress* FirstWaitingCopy(const Subscription& place) const;
+  Adopted TakeWaitingOf(std::string_view group);
+  void DiscardWaiting(Adopted& waiting);
   std::vector<index::QueueProgress> CopiesOf(Subscription& place);
   void KeepOfDeletedTopic(Subscription& reader, Ended& ended);
   // Moves the places of the group that had this name to `left_places_`.
   void LeavePlaces(const std::string& name, const Group& group, Ended& ended);
   void KeepLeftPlace(LeftPlace left, Ended& ended);
-  // The copy waits for a place of the group, which has got another name.
-  void KeepRenamed(const Group& group, index::QueueProgress copy, Ended& ended);
+  // Gives the copies what they lack. `ended` gets those that the log needs under a new name.
+  void Revise(const PlaceId& id, WaitingPlace& waiting, Ended& ended);
+  // The same, and OnEnded() tells of them.
+  void Revise(const PlaceId& id, WaitingPlace& waiting);
 
   ShardContext& context_;
   const ClientTable& clients_;
@@ -321,6 +355,7 @@ class Consumers {
   // Its first element belongs to no topic. It keeps the table's memory while receives come and go.
   WaitingLine::Index with_waiting_{{{0, 0}, nullptr}};
   Adopted adopted_;  // not yet in use
+  absl::btree_set<uint64_t> without_queues_;  // subscriptions whose progress is still in `adopted_`
   absl::btree_map<int32_t, Restored> restored_;  // by queue, only within the last slice of AdoptInSlices()
   std::deque<LeftPlace> left_places_;
   std::map<uint32_t, Adopted> kept_;  // the same of deleted topics that can come back, by id

@@ -8,6 +8,7 @@
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/groups/starts/broadcast_starts.h"
+#include "services/index/deleted.h"
 
 namespace fulmar::broker {
 
@@ -38,6 +39,7 @@ void Consumers::Unlist(Subscription& subscription, Ended& ended) {
   ended.subscriptions.push_back(subscription.id);
   of_topic_.erase({subscription.topic_id, subscription.id});
   with_waiting_.erase({subscription.topic_id, subscription.id});
+  without_queues_.erase(subscription.id);
   by_id_.erase(subscription.id);
 }
 
@@ -51,12 +53,12 @@ void Consumers::FreeDropped() {
 void Consumers::RemoveTopic(uint32_t topic_id, const std::string& name, Progress progress) {
   Arrived(topic_id);
   Adopted& kept = kept_[topic_id];
-  absl::erase_if(adopted_, [&kept, topic_id](const auto& each) {
-    if (each.first.queue.topic_id == topic_id) kept.insert(each);
-    return each.first.queue.topic_id == topic_id;
-  });
+  for (auto place = adopted_.begin(); place != adopted_.end();) {
+    if (place->first.topic_id == topic_id) kept.try_emplace(place->first, std::move(place->second));
+    place = place->first.topic_id == topic_id ? adopted_.erase(place) : std::next(place);
+  }
   if (progress == Progress::kEnds) {
-    common::Discard(kept, context_.env.reader);
+    DiscardWaiting(kept);
     kept_.erase(topic_id);
   }
   const bool is_under_way = !deleted_topics_.empty();
@@ -135,7 +137,13 @@ Consumers::Ended Consumers::RemoveGroup(std::string_view group) {
     FreeDropped();
     groups_.erase(it);
   }
-  TakeWaitingOf(group);
+  Adopted waiting = TakeWaitingOf(group);
+  if (!index::IsHiddenName(group)) {  // The copies of the next group with this name must count more.
+    for (const auto& [id, place] : waiting) {
+      for (const auto& [queue, copy] : place.copies) first_sequence_ = std::max(first_sequence_, copy.sequence + 1);
+    }
+  }
+  DiscardWaiting(waiting);
   instances_.RemoveGroup(group);
   return ended;
 }
@@ -146,6 +154,7 @@ Consumers::Ended Consumers::RemoveSubscription(const index::SubscriptionId& id) 
   if (const auto of_group = groups_.find(id.group); of_group != groups_.end()) {
     for (auto& [key, subscription] : of_group->second) {
       if (key.second != id.topic_id) continue;
+      EnsureQueues(*subscription);  // The offset service is told to forget these.
       if (subscription->instance == nullptr)
         orphaned_filters_.Keep(id.group, subscription->topic_name(), subscription->takers);
       Drop(std::move(subscription), ended);
@@ -154,13 +163,13 @@ Consumers::Ended Consumers::RemoveSubscription(const index::SubscriptionId& id) 
     FreeDropped();
   }
   Adopted& waiting = WaitingIn(id.topic_id);
-  waiting.erase(waiting.lower_bound({id.group, {id.topic_id, 0}, "", 0}),
-                waiting.lower_bound({id.group, {id.topic_id, INT32_MAX}, "", 0}));
+  waiting.erase(waiting.lower_bound({id.group, id.topic_id, ""}), waiting.lower_bound({id.group, id.topic_id + 1, ""}));
   return ended;
 }
 
 Consumers::Ended Consumers::SweepInstances(absl::FunctionRef<void(SubscribedQueue&)> save) {
   if (!deleted_topics_.empty()) return {};  // the clients do not know yet which of those they have read
+  if (!without_queues_.empty()) return {};  // This would restore all of them in one step.
   const int64_t now_ms = context_.NowMs();
   const auto is_here = [this](const std::string& group, const BroadcastInstances::Instance& instance) {
     const Group* its_group = context_.state.FindGroup(group);

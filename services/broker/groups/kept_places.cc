@@ -12,29 +12,32 @@
 #include "services/index/deleted.h"
 
 namespace fulmar::broker {
-namespace {
-
-ShardState::ProgressId RowOfCopy(const index::QueueProgress& copy) {
-  return {copy.group, {copy.topic_id, copy.queue}, copy.instance, 0};
-}
-
-}  // namespace
 
 Consumers::Adopted& Consumers::WaitingIn(uint32_t topic_id) {
   return context_.state.deleted_topics().contains(topic_id) ? kept_[topic_id] : adopted_;
 }
 
-std::vector<index::QueueProgress> Consumers::TakeWaitingOf(std::string_view group) {
-  std::vector<index::QueueProgress> taken;
-  const ShardState::ProgressId first{std::string(group), {}, "", 0};
+const index::QueueProgress* Consumers::FirstWaitingCopy(const Subscription& place) const {
+  const auto waiting = adopted_.empty() ? adopted_.end() : adopted_.find(place.place());
+  return waiting != adopted_.end() && waiting->second.copies.contains(0) ? &waiting->second.copies.at(0) : nullptr;
+}
+
+Consumers::Adopted Consumers::TakeWaitingOf(std::string_view group) {
+  Adopted taken;
+  const PlaceId first{std::string(group), 0, ""};
   const auto take = [&](Adopted& waiting) {
-    for (auto row = waiting.lower_bound(first); row != waiting.end() && row->first.group == group;
-         row = waiting.erase(row))
-      taken.push_back(std::move(row->second));
+    for (auto place = waiting.lower_bound(first); place != waiting.end() && place->first.group == group;
+         place = waiting.erase(place))
+      taken[place->first] = std::move(place->second);
   };
   take(adopted_);
   for (auto& [topic_id, kept] : kept_) take(kept);
   return taken;
+}
+
+// A single place can have hundreds of large copies.
+void Consumers::DiscardWaiting(Adopted& waiting) {
+  if (!waiting.empty()) context_.env.reader.Post([gone = std::exchange(waiting, {})] {});
 }
 
 std::vector<index::QueueProgress> Consumers::CopiesOf(Subscription& place) {
@@ -55,16 +58,19 @@ void Consumers::KeepOfDeletedTopic(Subscription& reader, Ended& ended) {
     return;
   const bool may_log = !context_.state.IsEnding({reader.group_key, reader.topic_id});
   for (index::QueueProgress& copy : CopiesOf(reader)) {
-    kept->second[RowOfCopy(copy)] = copy;
+    WaitingPlace& waiting = kept->second[PlaceOf(copy)];
+    Revise(PlaceOf(copy), waiting, ended);
+    waiting.copies.erase(copy.queue);
+    waiting.TryAdd(auto(copy));
     if (may_log) ended.kept.push_back(std::move(copy));
   }
 }
 
 void Consumers::ReturnTopic(uint32_t topic_id) {
   while (FirstIdOfTopic(topic_id) != 0) DropSomeOfDeletedTopics();
-  for (auto& [row, progress] : kept_[topic_id]) {
-    StopRenewing(context_.env.clock.Now(), progress.in_flight);
-    adopted_[row] = std::move(progress);
+  for (auto& [id, waiting] : kept_[topic_id]) {
+    waiting.lacks = std::max(waiting.lacks, WaitingPlace::Lacks::kReturn);
+    adopted_[id] = std::move(waiting);
   }
   kept_.erase(topic_id);
 }
@@ -79,30 +85,67 @@ Consumers::Ended Consumers::RenameGroup(const std::string& from, const Group& gr
   ended.kept.clear();  // All that waits is logged below.
   // If the service has renamed the group before this leader's claim, its progress came under the new name. The places
   // under the old one have then begun anew, and count only where there is nothing else.
-  Adopted all;
+  std::vector<PlaceId> ids;
+  const auto is_foreign = [&group](const auto& copy) { return !IsProgressOf(group, copy.second); };
   for (const std::string& of : {name, from}) {
-    for (index::QueueProgress& copy : TakeWaitingOf(of)) {
-      if (!IsProgressOf(group, copy)) continue;
-      copy.group = name;
-      copy.group_id = index::IdOf(group.definition);
-      index::QueueProgress& newest = all[RowOfCopy(copy)];
-      if (newest.sequence <= copy.sequence) newest = std::move(copy);
+    for (auto& [old_id, taken] : TakeWaitingOf(of)) {
+      if (std::ranges::all_of(taken.copies, is_foreign)) continue;
+      PlaceId id{name, old_id.topic_id, old_id.instance};
+      WaitingPlace& waiting = WaitingIn(id.topic_id)[id];
+      if (waiting.copies.empty()) {
+        waiting = std::move(taken);
+        ids.push_back(std::move(id));
+      } else {
+        std::erase_if(waiting.copies, is_foreign);
+        std::erase_if(taken.copies, is_foreign);
+        for (auto& [queue, copy] : taken.copies) {
+          const auto own = waiting.copies.find(queue);
+          if (own != waiting.copies.end() && own->second.sequence <= copy.sequence) waiting.copies.erase(own);
+          waiting.TryAdd(std::move(copy));
+        }
+      }
+      waiting.lacks = WaitingPlace::Lacks::kRenaming;
     }
   }
-  for (auto& [row, copy] : all) KeepRenamed(group, std::move(copy), ended);
   LeavePlaces(from, group, ended);
+  Slices::Run(context_, life_.watch(), common::Work::kGroups, [this, ids = std::move(ids)]() mutable {
+    Ended renamed;
+    for (const common::SliceBudget budget; !ids.empty() && !budget.spent(); ids.pop_back()) {
+      common::CountVisits(1);
+      Adopted& all = WaitingIn(ids.back().topic_id);
+      if (const auto waiting = all.find(ids.back()); waiting != all.end())
+        Revise(waiting->first, waiting->second, renamed);
+    }
+    on_ended_(std::move(renamed));
+    return ids.empty();
+  });
   return ended;
 }
 
-void Consumers::KeepRenamed(const Group& group, index::QueueProgress copy, Ended& ended) {
-  const ShardState::ProgressId row = RowOfCopy(copy);
-  const auto [waiting, is_new] = WaitingIn(row.queue.topic_id).try_emplace(row);
-  if (!is_new) return;
-  // So it counts more than whatever a restored service has of another group under this name.
-  copy.sequence = std::max(copy.sequence + 1, group.definition.version);
-  StopRenewing(context_.env.clock.Now(), copy.in_flight);
-  if (context_.state.FindQueue(row.queue) != nullptr && !group.deleting) ended.kept.push_back(copy);
-  waiting->second = std::move(copy);
+void Consumers::Revise(const PlaceId& id, WaitingPlace& waiting, Ended& ended) {
+  using Lacks = WaitingPlace::Lacks;
+  const Lacks lacks = std::exchange(waiting.lacks, Lacks::kNothing);
+  if (lacks == Lacks::kNothing) return;
+  for (auto& [queue, copy] : waiting.copies) StopRenewing(context_.env.clock.Now(), copy.in_flight);
+  if (lacks == Lacks::kReturn) return;
+  const Group* const group = context_.state.FindStoredGroup(id.group);
+  if (group == nullptr) return;  // The entry that is being applied has taken this name away, too.
+  std::erase_if(waiting.copies, [group](const auto& copy) { return !IsProgressOf(*group, copy.second); });
+  common::CountVisits(2 * waiting.copies.size());
+  for (auto& [queue, copy] : waiting.copies) {
+    copy.group = id.group;
+    copy.group_id = index::IdOf(group->definition);
+    // So it counts more than whatever a restored service has of another group under this name.
+    copy.sequence = std::max(copy.sequence + 1, group->definition.version);
+    if (context_.state.FindQueue({id.topic_id, queue}) != nullptr && !group->deleting) ended.kept.push_back(copy);
+  }
+}
+
+void Consumers::Revise(const PlaceId& id, WaitingPlace& waiting) {
+  if (waiting.lacks == WaitingPlace::Lacks::kNothing) return;
+  Ended ended;
+  Revise(id, waiting, ended);
+  on_ended_(std::move(ended));
 }
 
 // The offset service has moved the rows of these places, so it has nothing to forget.
@@ -146,7 +189,14 @@ void Consumers::KeepLeftPlace(LeftPlace left, Ended& ended) {
   if (context_.state.FindStoredGroup(left.group_id) != place.group ||
       context_.state.FindStoredTopic(place.topic_id) != place.topic)
     return;
-  for (index::QueueProgress& copy : CopiesOf(place)) KeepRenamed(*place.group, std::move(copy), ended);
+  std::vector<index::QueueProgress> copies = CopiesOf(place);
+  if (copies.empty()) return;
+  const PlaceId id = PlaceOf(copies.front());
+  WaitingPlace& waiting = WaitingIn(id.topic_id)[id];
+  std::erase_if(waiting.copies, [&place](const auto& copy) { return !IsProgressOf(*place.group, copy.second); });
+  for (index::QueueProgress& copy : copies) waiting.TryAdd(std::move(copy));
+  waiting.lacks = WaitingPlace::Lacks::kRenaming;
+  Revise(id, waiting, ended);
 }
 
 }  // namespace fulmar::broker

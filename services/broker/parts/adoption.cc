@@ -12,6 +12,8 @@ namespace fulmar::broker {
 namespace {
 
 constexpr absl::Duration kReadGroupAgainAfter = absl::Milliseconds(100);
+// Whenever one of them ends, the calls that were passed over are looked at again.
+constexpr size_t kMostLargePlaces = 8;
 
 // In the copies of one place, as index::MergeChanges() orders them.
 const index::QueueProgress* FindQueue(const std::vector<index::QueueProgress>& merged, int32_t queue) {
@@ -105,6 +107,8 @@ void Adoption::Start() {
 void Adoption::Stop() {
   phase_.SetServesAdopted(false);
   reads_group_ = compares_definition_ = false;
+  large_places_.clear();
+  first_passed_ = UINT64_MAX;
   groups_read_.clear();
   is_current_.clear();
 }
@@ -117,10 +121,10 @@ void Adoption::AdoptAll(std::vector<index::QueueProgress> claimed) {
   Begin();
   rules_.progress.UseService();
   next_reader_ = 0;
-  Slices::Run(
-      context_, rules_.consumers.life(), common::Work::kGroups,
-      [this, term = context_.term, places = ClaimedPlaces(std::move(claimed)),
-       adopting = common::SlicedWork()]() mutable { return !phase_.Claims(term) || AdoptSome(places, adopting); });
+  Slices::Run(context_, rules_.consumers.life(), common::Work::kGroups,
+              [this, term = context_.term, places = ClaimedPlaces(std::move(claimed))]() mutable {
+                return !phase_.Claims(term) || AdoptSome(places);
+              });
 }
 
 void Adoption::Begin() {
@@ -132,20 +136,34 @@ void Adoption::Begin() {
   rules_.member_queues.Start();
 }
 
-bool Adoption::AdoptSome(ClaimedPlaces& places, common::SlicedWork& adopting) {
+void Adoption::ResumeLargePlace() {
+  auto place = std::move(large_places_.front());
+  large_places_.pop_front();
+  if (!place.second.Resume()) return large_places_.push_back(std::move(place));
+  const uint64_t passed = std::exchange(first_passed_, UINT64_MAX);
+  if (next_reader_ != UINT64_MAX) next_reader_ = std::min(next_reader_, passed);
+}
+
+bool Adoption::AdoptSome(ClaimedPlaces& places) {
   const common::SliceBudget budget;
-  if (!places.Sort(context_, own_progress_, budget) || !adopting.Resume()) return false;
+  if (!places.Sort(context_, own_progress_, budget)) return false;
   // A place that takes several slices spends the budget, so no other one is handed out in this step.
-  const auto adopt = [&](const PlaceId& place, std::vector<index::QueueProgress> claimed) {
-    FULMAR_CHECK(adopting.is_over(), "two places are adopted at a time");
-    adopting = Adopt(place, std::move(claimed));
-    adopting.Resume();
+  const auto adopt = [this](const PlaceId& place, std::vector<index::QueueProgress> claimed) {
+    common::SlicedWork work = Adopt(place, std::move(claimed));
+    if (!work.Resume()) large_places_.emplace_back(place.group, std::move(work));
   };
-  ServeWaitingReaders(
-      [&](const std::string& group) { return places.AdoptGroup(group, adopt, budget) && adopting.is_over(); }, budget);
-  // This has a budget of its own, so that busy consumers cannot keep the other groups waiting for ever.
-  if (!adopting.is_over() || !places.AdoptAll(context_, adopt, common::SliceBudget()) || !adopting.is_over())
+  const size_t large_before = large_places_.size();
+  const auto adopt_group = [&](const std::string& group) {
+    return large_before < kMostLargePlaces && places.AdoptGroup(group, adopt, budget) &&
+           large_places_.size() == large_before;
+  };
+  ServeWaitingReaders(adopt_group, budget);
+  if (!large_places_.empty()) {
+    if (large_places_.size() == large_before) ResumeLargePlace();
     return false;
+  }
+  // This has a budget of its own, so that busy consumers cannot keep the other groups waiting for ever.
+  if (!places.AdoptAll(context_, adopt, common::SliceBudget()) || !large_places_.empty()) return false;
   rules_.consumers.Adopt({});
   groups_read_.clear();
   is_current_.clear();
@@ -169,6 +187,11 @@ bool Adoption::ServeWaitingReaders(absl::FunctionRef<bool(const std::string& gro
     // A member's own offset is ahead of what it saved. Only the progress of other groups may show that it is lost.
     const bool may_go_on = may_have_place && !(call->reader.by_offset && rules_.history.IsBehindMark());
     const std::string& name = call->reader.group;
+    if (may_go_on && std::ranges::any_of(large_places_, [&name](const auto& place) { return place.first == name; })) {
+      first_passed_ = std::min(first_passed_, call->id);
+      next_reader_ = call->id + 1;
+      continue;
+    }
     if (may_go_on && !adopt(name)) return false;
     if (may_go_on && !is_current_.contains(name)) {
       CompareDefinition(name);

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_PARTS_ADOPTION_H_
 
 #include <cstdint>
+#include <deque>
 #include <string>
 #include <utility>
 #include <vector>
@@ -63,10 +64,12 @@ class Adoption {
 
  private:
   void Begin();
-  // Does one slice. `adopting` is what is left of the last place that was handed out. True: the shard serves.
-  bool AdoptSome(ClaimedPlaces& places, common::SlicedWork& adopting);
-  // Answers the calls that wait, in their order, for as long as `adopt` says that it has their group. False: some are
-  // left.
+  // Does one slice. True: the shard serves.
+  bool AdoptSome(ClaimedPlaces& places);
+  // Gives a slice to the large place whose turn it is.
+  void ResumeLargePlace();
+  // Answers the calls that wait, in their order, for as long as `adopt` says that it has their group. It passes over
+  // the groups of `large_places_`. False: some are left.
   bool ServeWaitingReaders(absl::FunctionRef<bool(const std::string& group)> adopt, const common::SliceBudget& budget);
   void ReadGroup(const std::string& group);
   void CompareDefinition(const std::string& group);
@@ -87,6 +90,9 @@ class Adoption {
   absl::btree_map<std::string, bool> is_current_;
   bool compares_definition_ = false;  // no further one is compared meanwhile
   ProgressFlusher::Copies own_progress_;
+  // The places that have needed more than one slice so far, with their groups. They take turns.
+  std::deque<std::pair<std::string, common::SlicedWork>> large_places_;
+  uint64_t first_passed_ = UINT64_MAX;  // the first call that waits for one of these
 };
 
 }  // namespace fulmar::broker

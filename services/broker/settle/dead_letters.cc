@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
+#include "services/broker/base/slices.h"
 #include "services/broker/settle/dead_letter_store.h"
 #include "services/broker/state/message_record.h"
 #include "services/broker/state/message_ttl.h"
@@ -56,13 +57,35 @@ void DeadLetters::OnBody(const Key& key, absl::StatusOr<common::SharedBytes> bod
   if (const auto end = message.ok() && moving_.at(key).may_expire ? EarlyEndOf(context_, *message, moving_.at(key).visible_since_ms) : std::nullopt) {
     return WriteNoteOf(context_, *end, [this, key](const absl::Status& noted) { Finish(key, noted.ok() ? End::kExpired : End::kFailed, noted); });
   }
-  definitions_.WithDeadLetterTopic(queue->subscription.group_name(), [this, key, body = *std::move(body)](absl::StatusOr<Topic*> topic) {
+  Store(key, queue->subscription.group_name(), *std::move(body));
+}
+
+void DeadLetters::Store(const Key& key, const std::string& group, common::SharedBytes body) {
+  Topic* const known = context_.state.FindTopic(index::DeadLetterTopicOf(group));
+  if (known != nullptr && !known->deleting && !known->left && waiting_.empty()) return Append(key, body, *known);
+  definitions_.WithDeadLetterTopic(group, [this, key, body = std::move(body)](absl::StatusOr<Topic*> topic) mutable {
     if (!topic.ok()) return Finish(key, End::kFailed, topic.status());
-    Append(key, body, **topic);
+    waiting_.push_back({key, std::move(body), (*topic)->definition.topic_id});
+    if (waiting_.size() == 1) context_.Post([this] { Slices::Run(context_, common::Work::kCalls, [this] { return StoreSomeWaiting(); }); });
   });
 }
 
+bool DeadLetters::StoreSomeWaiting() {
+  for (const common::SliceBudget budget; !waiting_.empty() && !budget.spent();) {
+    const Letter letter = std::move(waiting_.front());
+    waiting_.pop_front();
+    Topic* const topic = context_.state.FindTopic(letter.topic_id);
+    if (topic != nullptr && !topic->deleting) {
+      Append(letter.key, letter.body, *topic);
+    } else {
+      Finish(letter.key, End::kFailed, errors::TopicNotFound("the topic of the dead letters was deleted"));
+    }
+  }
+  return waiting_.empty();
+}
+
 void DeadLetters::Append(const Key& key, const common::SharedBytes& body, Topic& topic) {
+  common::CountVisits(2);
   if (!moving_.contains(key)) return;
   SubscribedQueue* queue = Find(key);
   if (queue == nullptr) return Finish(key, End::kFailed, errors::ConsumerGroupNotFound("the topic or group was deleted"));
@@ -111,6 +134,7 @@ void DeadLetters::Finish(const Key& key, End end, const absl::Status& status) {
 }
 
 void DeadLetters::Clear(const absl::Status& why) {
+  waiting_.clear();
   for (auto& [key, moved] : std::exchange(moving_, {})) {
     for (DoneStatus& done : moved.waiting) std::move(done)(why);
   }

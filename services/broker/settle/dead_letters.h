@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_DEAD_LETTERS_H_
 
 #include <cstdint>
+#include <deque>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -42,6 +43,10 @@ class DeadLetters {
   static Key KeyOf(const SubscribedQueue& queue, int64_t offset);
   SubscribedQueue* Find(const Key& key);
   void OnBody(const Key& key, absl::StatusOr<common::SharedBytes> body);
+  // Hands the letter to Append() as soon as its group's topic of dead letters exists.
+  void Store(const Key& key, const std::string& group, common::SharedBytes body);
+  // One slice. True: none is left.
+  bool StoreSomeWaiting();
   void Append(const Key& key, const common::SharedBytes& body, Topic& topic);
   enum class End { kMoved, kGone /* retention was faster */, kExpired, kFailed };
   void Finish(const Key& key, End end, const absl::Status& status);
@@ -51,6 +56,13 @@ class DeadLetters {
   AutoCreate& definitions_;
   QueueChanges& changes_;
   absl::btree_map<Key, Moved> moving_;
+  // The letters that have waited for their topic to be made, and those that came after them. They go on in slices.
+  struct Letter {
+    Key key;
+    common::SharedBytes body;
+    uint32_t topic_id = 0;
+  };
+  std::deque<Letter> waiting_;
 };
 
 }  // namespace fulmar::broker

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -131,6 +132,56 @@ TEST_P(LargeProgressTest, ANewLeaderTakesItOverAndSavesItInBoundedSteps) {
   for (const auto& [key, copy] : world.progress.kept) EXPECT_LE(index::EntriesOf(copy), size_t{2 * kPartSize});
   EXPECT_LE(MostVisitsWithin(kWait), kMostVisitsInStep);  // All fall due together.
   ExpectBlockedOnesComeOnceAndInOrder();
+}
+
+TEST_P(LargeProgressTest, ANewLeaderServesAnotherGroupBeforeItHasTakenItOver) {
+  world.Start();
+  Block(8000);
+  ASSERT_FALSE(world.Receive("plain", "neighbour").ok());
+  ASSERT_TRUE(world.Send("plain", {"x"}).ok());
+  world.scheduler.RunFor(absl::Seconds(1));
+  world.Kill();
+  world.progress.away = true;
+  world.Start(/*wait=*/false);
+  std::optional<int64_t> neighbour_at, own_at;
+
+  // The large group asks first.
+  world.shard->Receive(world.MakeReceive("t", "g", {}), [&own_at](const auto&) { own_at = common::Visits(); });
+  world.shard->Receive(world.MakeReceive("plain", "neighbour", {}), [&neighbour_at](const auto& got) {
+    if (got.ok()) neighbour_at = common::Visits();
+  });
+  world.scheduler.RunFor(absl::Milliseconds(200));
+  world.progress.away = false;
+  world.scheduler.RunFor(absl::Seconds(3));
+
+  ASSERT_TRUE(neighbour_at.has_value() && own_at.has_value());
+  EXPECT_GT(*own_at - *neighbour_at, 2 * common::kVisitsPerSlice);
+  ExpectBlockedOnesComeOnceAndInOrder();
+}
+
+TEST_P(LargeProgressTest, TheFirstDeadLettersOfAGroupAreStoredInBoundedSteps) {
+  constexpr size_t kLetters = 3000;
+  world.Start();
+  std::vector<std::string> sent, handles;
+  while (sent.size() < kLetters) {
+    std::vector<std::string> bodies;
+    while (bodies.size() < 30) bodies.push_back(sent.emplace_back(absl::StrCat(sent.size(), "-0")));
+    Send(bodies);
+    for (const Delivered& message : world.Receive("t", "g", {.max_messages = 32}).value())
+      handles.push_back(message.receipt_handle);
+  }
+  ASSERT_EQ(handles.size(), kLetters);
+  world.definitions.hold = true;  // So all of them wait for the topic of the dead letters.
+  for (const std::string& handle : handles)
+    world.shard->ForwardToDeadLetter({.topic = "t", .group = "g", .receipt_handle = handle}, [](const auto&) {});
+  world.scheduler.RunFor(absl::Milliseconds(100));
+
+  world.definitions.hold = false;
+  world.definitions.Release();
+
+  EXPECT_LE(MostVisitsWithin(absl::Seconds(1)), kMostVisitsInStep);
+  EXPECT_EQ(world.counts.dead_lettered, kLetters);
+  EXPECT_EQ(world.Drain(index::DeadLetterTopicOf("g"), "reader").size(), kLetters);
 }
 
 TEST_P(LargeProgressTest, NoAcknowledgementWaitsForANewLeaderToWriteItAgain) {
@@ -262,9 +313,26 @@ class WideGroupTest : public LargeProgressTest {
     const index::Deleted deleted = index::SetAside("g", 0, world.clock.Now());
     world.definitions.UpdateGroup(index::Hidden(group_, deleted), [](const auto&) {});
   }
-  void BringBackAndExpectAllProgress() {
+  void BringBack() {
     world.definitions.UpdateGroup(index::Named(group_, "g"), [](const auto&) {});
+  }
+  // Returns in the middle of the slices.
+  void RunSomeSlices() {
+    const int64_t before = common::Visits();
+    ASSERT_TRUE(world.scheduler.RunUntil([before] { return common::Visits() > before + 3000; }, absl::Seconds(1)));
+  }
+  void DeleteAndBeginToBringBack() {
+    Delete();
+    world.scheduler.RunFor(absl::Milliseconds(2100));
+    BringBack();
+    RunSomeSlices();
+  }
+  void BringBackAndExpectAllProgress() {
+    BringBack();
     world.scheduler.RunFor(absl::Seconds(2));
+    ExpectAllProgress();
+  }
+  void ExpectAllProgress() {
     for (size_t i = 0; i < kClients; ++i)
       ASSERT_EQ(Receive(i).value_or(std::vector<Delivered>()).size(), i % 2 == 0 ? 0 : kQueues) << i;
   }
@@ -283,8 +351,71 @@ TEST_P(WideGroupTest, ItsDeletionTakesBoundedStepsAndKeepsAllProgress) {
 
 TEST_P(WideGroupTest, ItCanComeBackBeforeTheSlicesAreOver) {
   Delete();
-  const int64_t before = common::Visits();
-  ASSERT_TRUE(world.scheduler.RunUntil([before] { return common::Visits() > before + 3000; }, absl::Seconds(1)));
+  RunSomeSlices();
+
+  BringBackAndExpectAllProgress();
+}
+
+TEST_P(WideGroupTest, ItComesBackInBoundedStepsAndItsProgressIsInTheLogAgain) {
+  Delete();
+  world.scheduler.RunFor(absl::Seconds(2));
+
+  BringBack();
+  world.shard->DescribeGroup("g", [](const auto&) {});
+
+  EXPECT_LE(MostVisitsWithin(absl::Seconds(3)), kMostVisitsInStep);
+  world.Kill();
+  world.progress.kept.clear();
+  world.Start();
+  ExpectAllProgress();
+}
+
+TEST_P(WideGroupTest, ItsTopicComesBackInBoundedSteps) {
+  const index::TopicDefinition topic = world.definitions.topics.at("t");
+  const index::TopicDefinition hidden = index::SetAside(topic, world.clock.Now());
+  world.definitions.SetVersion(1000);
+  world.definitions.UpdateTopic(world.definitions.topics[hidden.name] = hidden, [](const auto&) {});
+  world.scheduler.RunFor(absl::Seconds(2));
+  ASSERT_TRUE(world.Group("g").value().queues.empty());
+
+  world.definitions.UpdateTopic(index::Named(topic, "t"), [](const auto&) {});
+
+  EXPECT_LE(MostVisitsWithin(absl::Seconds(3)), kMostVisitsInStep);
+  ExpectAllProgress();
+}
+
+TEST_P(WideGroupTest, WhileItComesBackItsClientsAreServedAndNewcomersWait) {
+  DeleteAndBeginToBringBack();
+  std::map<size_t, absl::StatusOr<std::vector<Delivered>>> got;
+
+  for (const size_t client : {kClients - 2, kClients - 1, kClients}) {
+    const ReceiveCommand command{.client = {.client_id = absl::StrCat("host-", client, "@1")}, .max_messages = 32};
+    world.shard->Receive(world.MakeReceive("t", "g", command),
+                         [&got, client](auto answer) { got.emplace(client, std::move(answer)); });
+  }
+
+  EXPECT_LE(MostVisitsWithin(absl::Seconds(1)), kMostVisitsInStep);
+  EXPECT_TRUE(absl::IsNotFound(got.at(kClients - 2).status()));
+  EXPECT_EQ(got.at(kClients - 1).value().size(), kQueues);
+  EXPECT_TRUE(absl::IsResourceExhausted(got.at(kClients).status()));
+  EXPECT_EQ(Receive(kClients).value().size(), kQueues);
+}
+
+TEST_P(WideGroupTest, AResetWhileItComesBackMovesAllClients) {
+  DeleteAndBeginToBringBack();
+
+  world.shard->ResetGroupOffset("g", "t", {.policy = OffsetPolicy::kEnd},
+                                [](const absl::Status& reset) { EXPECT_TRUE(reset.ok()) << reset; });
+
+  world.scheduler.RunFor(absl::Seconds(2));
+  for (size_t i = 0; i < kClients; ++i) ASSERT_FALSE(Receive(i).ok()) << i;
+}
+
+TEST_P(WideGroupTest, ItCanBeDeletedAgainWhileItComesBack) {
+  DeleteAndBeginToBringBack();
+
+  Delete();
+  world.scheduler.RunFor(absl::Seconds(2));
 
   BringBackAndExpectAllProgress();
 }
