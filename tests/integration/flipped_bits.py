@@ -167,7 +167,8 @@ def _(context: Context) -> None:
     flags = ("--broker.index.memtable_bytes=1MiB", *scrubs("0s"))
     server = context.server(*flags, endpoint=free_address(), environment=clock.environment)
     server.ctl("topic", "create", "later", "--type", "delay", "--queues", 1)
-    due = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 3600))
+    # Timers that are due at the same time would share their rows.
+    lines = "".join(json.dumps({"body": "x", "delay": f"{3600 + number % 100}s"}) + "\n" for number in range(50_000))
 
     def tables_of_timers() -> list[pathlib.Path]:
         """A table begins with three lengths, and then has its first key."""
@@ -177,7 +178,7 @@ def _(context: Context) -> None:
         check(sent < 2_000_000, "no table begins with timers")
         if sent:
             server.start()
-        server.ctl("send", "later", "--lines", "--deliver-at", due, stdin="x\n" * 50_000)
+        server.ctl("send", "later", "--from-json", stdin=lines)
         sent += 50_000
         same(server.stop(), 0, "the exit code")
     flip(tables_of_timers()[0], 100)

@@ -8,6 +8,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "services/broker/state/slice_bounds.h"
+#include "services/broker/state/timer_buckets.h"
 #include "services/common/base/status.h"
 #include "services/common/monitoring/log.h"
 #include "services/index/store/codec.h"
@@ -33,6 +34,7 @@ std::string Key(char table, int64_t number) {
   return key;
 }
 std::string StateKey(int64_t id) { return Key('i', id); }
+std::string BucketKey(int64_t number) { return Key('s', number); }
 std::string BodyKey(LogPosition position) { return Key('b', position.value); }
 std::string EndKey(LogPosition position) { return Key('d', position.value); }
 
@@ -186,6 +188,8 @@ HeldLine HeldMessages::LineOf(const HeldState& state) {
 
 absl::Status HeldMessages::Load() {
   recent_ = {};
+  recent_buckets_ = {};
+  changed_buckets_.clear();
   counts_ = {};
   counted_to_ = {};
   timers_of_.clear();
@@ -219,6 +223,7 @@ absl::StatusOr<HeldMessages::Lanes> HeldMessages::ReadLanes() const {
 
 void HeldMessages::Finish(index::KvBatch& batch) {
   if (!releases_.empty()) FinishReleases(batch);
+  if (!changed_buckets_.empty()) WriteBuckets(batch);
   if (changed_lanes_.empty()) return;
   for (const uint32_t lane : changed_lanes_) {
     const HeldCounts counts = CountsOf(lane);
@@ -245,24 +250,85 @@ std::optional<HeldState> HeldMessages::StateInRow(int64_t id, std::string_view r
   return std::nullopt;
 }
 
+// ---- buckets
+
+const TimerBucket* HeldMessages::KnownBucket(int64_t number) const {
+  const auto changed = changed_buckets_.find(number);
+  return changed != changed_buckets_.end() ? &changed->second.timers : recent_buckets_.Find(number);
+}
+
+const TimerBucket& HeldMessages::KeepBucket(int64_t number, std::string_view row) const {
+  absl::StatusOr<TimerBucket> read = DecodeTimerBucket(number, row);
+  damage_.Update(read.status());
+  const size_t timers = read.ok() ? read->size() : 0;
+  return recent_buckets_.Put(number, std::move(read).value_or(TimerBucket()), std::max<size_t>(timers, 1));
+}
+
+const TimerBucket& HeldMessages::BucketAt(int64_t number) const {
+  const TimerBucket* const known = KnownBucket(number);
+  return known != nullptr ? *known : KeepBucket(number, kv_.Get(BucketKey(number)).value_or(""));
+}
+
+const BucketedTimer* HeldMessages::FindInBucket(int64_t id) const {
+  const TimerBucket& bucket = BucketAt(BucketOfId(id));
+  const auto timer = std::ranges::lower_bound(bucket, id, {}, &BucketedTimer::id);
+  return timer != bucket.end() && timer->id == id ? &*timer : nullptr;
+}
+
+HeldMessages::ChangedBucket& HeldMessages::ChangeBucketOf(int64_t id) {
+  const int64_t number = BucketOfId(id);
+  if (const auto changed = changed_buckets_.find(number); changed != changed_buckets_.end()) return changed->second;
+  TimerBucket timers = BucketAt(number);
+  return changed_buckets_[number] = {.timers = std::move(timers), .dues = {}};
+}
+
+// The timers of a bucket that are due at one time share a row in their lane. Its key has the bucket's last id, and its value lists theirs.
+void HeldMessages::WriteBuckets(index::KvBatch& batch) {
+  for (auto& [number, changed] : changed_buckets_) {
+    for (const auto& [lane, due_ms] : changed.dues) {
+      std::string ids;
+      for (const auto& [id, state, choice] : changed.timers) {
+        if (state.stage == HeldStage::kWaiting && state.lane() == lane && state.due_ms == due_ms) ByteWriter(ids).Varint(static_cast<uint64_t>(id % kIdsOfBucket));
+      }
+      const std::string key = DueKey(HeldLine::kTimers, lane, {due_ms, LastIdOfBucket(number)});
+      ids.empty() ? batch.Delete(key) : batch.Put(key, ids);
+    }
+    const size_t timers = changed.timers.size();
+    timers == 0 ? batch.Delete(BucketKey(number)) : batch.Put(BucketKey(number), EncodeTimerBucket(changed.timers));
+    recent_buckets_.Put(number, std::move(changed.timers), std::max<size_t>(timers, 1));
+  }
+  changed_buckets_.clear();
+}
+
+// ---- states
+
 std::optional<HeldState> HeldMessages::Peek(int64_t id) const {
   if (const Recent* const recent = recent_.Find(id); recent != nullptr) return recent->state;
+  if (const BucketedTimer* const timer = FindInBucket(id); timer != nullptr) return timer->state;
   const std::optional<std::string> row = kv_.Get(StateKey(id));
   return row ? StateInRow(id, *row) : std::nullopt;
 }
 
 std::optional<HeldState> HeldMessages::Find(int64_t id) const {
-  if (const Recent* const recent = recent_.Find(id); recent != nullptr) return recent->state;
   const std::optional<HeldState> state = Peek(id);
-  if (state) recent_.Put(id, {*state, std::nullopt});
+  if (state && !state->in_bucket && recent_.Find(id) == nullptr) recent_.Put(id, {*state, std::nullopt});
   return state;
 }
 
 void HeldMessages::Prefetch(std::span<const int64_t> ids) const {
   constexpr int64_t kNearIds = 16 << 20;  // 16 ms between the sends (IdOfHeld)
-  std::vector<WantedRow> wanted;
+  std::vector<WantedRow> buckets, wanted;
+  int64_t last = -1;
   for (const int64_t id : ids) {
-    if (recent_.Find(id) == nullptr) wanted.push_back({id, id});
+    const int64_t number = BucketOfId(id);
+    if (std::exchange(last, number) != number && recent_.Find(id) == nullptr && KnownBucket(number) == nullptr) buckets.push_back({number, number});
+  }
+  damage_.Update(VisitNeighbouringRows(kv_, 's', std::move(buckets), kNearIds / kIdsOfBucket, [this](int64_t number, std::string_view row) {
+    if (KnownBucket(number) == nullptr) KeepBucket(number, row);
+  }));
+  for (const int64_t id : ids) {
+    const bool is_in_bucket = KnownBucket(BucketOfId(id)) != nullptr && FindInBucket(id) != nullptr;
+    if (!is_in_bucket && recent_.Find(id) == nullptr) wanted.push_back({id, id});
   }
   damage_.Update(VisitNeighbouringRows(kv_, 'i', std::move(wanted), kNearIds, [this](int64_t id, std::string_view row) {
     if (const std::optional<HeldState> state = StateInRow(id, row)) recent_.Put(id, {*state, std::nullopt});
@@ -283,6 +349,7 @@ void HeldMessages::PrefetchWithChoices(std::span<const int64_t> ids) const {
 
 HeldChoice HeldMessages::ChoiceOf(int64_t id, const HeldState& waiting) const {
   if (waiting.lacks_choice) return {};
+  if (const BucketedTimer* const timer = waiting.in_bucket ? FindInBucket(id) : nullptr) return timer->choice;
   const Recent* const recent = recent_.Find(id);
   if (recent != nullptr && recent->choice.has_value()) return *recent->choice;
   return ChoiceInBodyRow(kv_.Get(BodyKey(waiting.body)).value_or(""));
@@ -293,22 +360,34 @@ void HeldMessages::Disprove(int64_t id, std::string_view how) {
 }
 
 void HeldMessages::Put(int64_t id, const HeldState& state, index::KvBatch& batch, std::optional<HeldChoice> choice) {
+  if (state.in_bucket) {
+    TimerBucket& timers = ChangeBucketOf(id).timers;
+    auto timer = std::ranges::lower_bound(timers, id, {}, &BucketedTimer::id);
+    if (timer == timers.end() || timer->id != id) timer = timers.insert(timer, {.id = id});
+    timer->state = state;
+    timer->choice = state.stage == HeldStage::kWaiting ? choice.value_or(timer->choice) : HeldChoice();
+    return;
+  }
   batch.Put(StateKey(id), EncodeState(state));
   recent_.Put(id, {state, choice});
 }
 
-void HeldMessages::Erase(int64_t id, index::KvBatch& batch) {
+void HeldMessages::Erase(int64_t id, const HeldState& state, index::KvBatch& batch) {
+  if (state.in_bucket) {
+    std::erase_if(ChangeBucketOf(id).timers, [id](const BucketedTimer& timer) { return timer.id == id; });
+    return;
+  }
   batch.Delete(StateKey(id));
   recent_.Erase(id);
 }
 
 void HeldMessages::List(int64_t id, const HeldState& state, index::KvBatch& batch) {
-  batch.Put(DueKey(LineOf(state), state.lane(), {state.due_ms, id}), "");
+  if (!state.in_bucket) batch.Put(DueKey(LineOf(state), state.lane(), {state.due_ms, id}), "");
   Count(id, state, +1);
 }
 
 void HeldMessages::Unlist(int64_t id, const HeldState& state, index::KvBatch& batch) {
-  batch.Delete(DueKey(LineOf(state), state.lane(), {state.due_ms, id}));
+  if (!state.in_bucket) batch.Delete(DueKey(LineOf(state), state.lane(), {state.due_ms, id}));
   Count(id, state, -1);
 }
 
@@ -331,6 +410,9 @@ void HeldMessages::Count(int64_t id, const HeldState& state, int64_t change) {
     counts->bytes += change * state.body_bytes;
   }
   changed_lanes_.insert(state.lane());
+  if (!state.in_bucket) return;
+  auto& dues = ChangeBucketOf(id).dues;
+  if (const std::pair due(state.lane(), state.due_ms); !std::ranges::contains(dues, due)) dues.push_back(due);
 }
 
 void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const HeldMessageRecord& record, const MessageView& message,
@@ -356,6 +438,8 @@ void HeldMessages::ApplyMessage(LogPosition position, uint32_t body_bytes, const
   state.kind = record.kind;
   state.parked = record.parked;
   state.by_topic = record.by_topic;
+  state.in_bucket = record.by_topic && record.kind == HeldKind::kTimed;
+  if (known && known->in_bucket != state.in_bucket) Erase(id, *known, batch);
   state.lacks_choice = record.by_topic && !HasChoice(message);
   state.checks = record.checks;
   state.due_ms = record.due_ms;
@@ -391,8 +475,10 @@ void HeldMessages::FinishReleases(index::KvBatch& batch) {
     state.kind = released.kind;
     state.topic_id = released.topic_id;
     state.end = position;
+    state.in_bucket = released.packed && released.kind == HeldKind::kTimed;
     if (known) {  // else its body comes later, carried forward
       Unlist(released.id, *known, batch);
+      if (known->in_bucket != state.in_bucket) Erase(released.id, *known, batch);
       state.body = known->body;
       state.body_bytes = known->body_bytes;
     }
@@ -411,6 +497,7 @@ void HeldMessages::ApplyDropped(LogPosition position, const HeldDropped& dropped
   if (known && known->stage != HeldStage::kWaiting) return Disprove(dropped.id, "dropped");
   if (known) {
     Unlist(dropped.id, *known, batch);
+    if (known->in_bucket) Erase(dropped.id, *known, batch);
     batch.Delete(BodyKey(known->body));
   }
   HeldState state;
@@ -437,10 +524,9 @@ void HeldMessages::ApplyUpdated(const HeldUpdated& updated, index::KvBatch& batc
 
 bool HeldMessages::Trim(LogPosition begin, size_t max, index::KvBatch& batch) {
   const size_t ends = TrimEnds(begin, max, batch);
-  if (ends >= max) return false;
-  TrimBodies(begin, max - ends, batch);
+  if (ends < max) TrimBodies(begin, max - ends, batch);
   Finish(batch);
-  return *bodies_from_ >= begin;
+  return ends < max && *bodies_from_ >= begin;
 }
 
 size_t HeldMessages::TrimEnds(LogPosition begin, size_t max, index::KvBatch& batch) {
@@ -452,9 +538,10 @@ size_t HeldMessages::TrimEnds(LogPosition begin, size_t max, index::KvBatch& bat
     for (ByteReader reader(it->value()); reader.rest().size() >= sizeof(int64_t);) ids.push_back(reader.I64());
     Prefetch(ids);
     for (const int64_t id : ids) {
-      // TrimBodies() deletes the rows below `begin`.
-      if (const std::optional<HeldState> state = Peek(id); state && state->body >= begin) batch.Delete(BodyKey(state->body));
-      Erase(id, batch);
+      const std::optional<HeldState> state = Peek(id);
+      if (!state) continue;
+      if (state->body >= begin) batch.Delete(BodyKey(state->body));  // TrimBodies() deletes the rows below `begin`.
+      Erase(id, *state, batch);
     }
     ends += ids.size();
     batch.Delete(it->key());
@@ -478,7 +565,7 @@ void HeldMessages::TrimBodies(LogPosition begin, size_t max, index::KvBatch& bat
     if (state->stage == HeldStage::kWaiting) {
       // After a crash, and on a follower, the copy that retention has carried forward may not be applied yet. It brings the state back.
       Unlist(id, *state, batch);
-      Erase(id, batch);
+      Erase(id, *state, batch);
       continue;
     }
     state->body = {};
@@ -488,14 +575,22 @@ void HeldMessages::TrimBodies(LogPosition begin, size_t max, index::KvBatch& bat
 }
 
 void HeldMessages::ScanLane(HeldLine line, uint32_t lane, HeldDue after, HeldDue last, size_t max, std::vector<HeldDue>& due) const {
-  const std::string from = DueKey(line, lane, after), to = DueKey(line, lane, last);
-  if (from >= to) return;
+  if (after >= last) return;
+  const std::string from = DueKey(line, lane, after), to = DueKey(line, lane, {last.due_ms, LastIdOfBucket(BucketOfId(last.id))});
+  const auto add = [&](HeldDue one) {
+    if (max == 0 || one <= after || one > last) return;
+    due.push_back(one);
+    --max;
+  };
   const auto it = kv_.Scan(from + '\0', to + '\0');
   for (; max > 0 && it->Valid(); it->Next()) {
     if (it->key().size() != from.size()) continue;
     const std::string_view key = it->key().substr(from.size() - kDueBytes);
-    due.push_back({static_cast<int64_t>(index::ReadBigEndian64(key)), static_cast<int64_t>(index::ReadBigEndian64(key.substr(8)))});
-    if (--max == 0) break;  // Many deleted rows may follow.
+    const HeldDue row{static_cast<int64_t>(index::ReadBigEndian64(key)), static_cast<int64_t>(index::ReadBigEndian64(key.substr(8)))};
+    if (it->value().empty()) add(row);
+    for (ByteReader ids(it->value()); !ids.rest().empty();)
+      add({row.due_ms, BucketOfId(row.id) * kIdsOfBucket + static_cast<int64_t>(ids.Varint() % kIdsOfBucket)});
+    if (max == 0) break;  // Many deleted rows may follow.
   }
   damage_.Update(it->status());
 }

@@ -40,6 +40,7 @@ struct HeldState {
   bool parked = false;
   bool by_topic = false;    // while it waits: HeldMessageRecord::by_topic
   bool lacks_choice = false;  // with `by_topic`: its HeldChoice is empty, which saves reading the row of its body
+  bool in_bucket = false;     // It shares its rows with other timers (timer_buckets.h).
   uint32_t checks = 0;
   int64_t due_ms = 0;
   LogPosition body;         // of the newest copy; 0: gone
@@ -54,6 +55,13 @@ struct HeldState {
   uint32_t lane() const { return by_topic ? topic_id : kSharedLane; }
   friend bool operator==(const HeldState&, const HeldState&) = default;
 };
+
+struct BucketedTimer {
+  int64_t id = 0;
+  HeldState state;
+  HeldChoice choice;  // while it waits
+};
+using TimerBucket = std::vector<BucketedTimer>;  // by id
 
 // A place in the order in which held messages come due.
 struct HeldDue {
@@ -128,13 +136,24 @@ class HeldMessages {
   // Find() without keeping the answer, for those who fill a batch: the store still has the rows that the batch deletes.
   std::optional<HeldState> Peek(int64_t id) const;
   std::optional<HeldState> StateInRow(int64_t id, std::string_view row) const;
+  // The next three see the batch that is being filled. What they return is good until one of them is called again.
+  const TimerBucket* KnownBucket(int64_t number) const;
+  const TimerBucket& BucketAt(int64_t number) const;
+  const BucketedTimer* FindInBucket(int64_t id) const;
+  const TimerBucket& KeepBucket(int64_t number, std::string_view row) const;
+  struct ChangedBucket {
+    TimerBucket timers;
+    std::vector<std::pair<uint32_t, int64_t>> dues;  // lane and time of each row in a lane that has changed
+  };
+  ChangedBucket& ChangeBucketOf(int64_t id);
+  void WriteBuckets(index::KvBatch& batch);
   absl::StatusOr<Lanes> ReadLanes() const;
   // Adds at most `max` of a lane to `due`, from after `after` up to `last`.
   void ScanLane(HeldLine line, uint32_t lane, HeldDue after, HeldDue last, size_t max, std::vector<HeldDue>& due) const;
   void FinishReleases(index::KvBatch& batch);
   void Disprove(int64_t id, std::string_view how);
   void Put(int64_t id, const HeldState& state, index::KvBatch& batch, std::optional<HeldChoice> choice = std::nullopt);
-  void Erase(int64_t id, index::KvBatch& batch);
+  void Erase(int64_t id, const HeldState& state, index::KvBatch& batch);
   // Takes a waiting message out of its line and of the counters.
   void Unlist(int64_t id, const HeldState& state, index::KvBatch& batch);
   void List(int64_t id, const HeldState& state, index::KvBatch& batch);
@@ -148,11 +167,13 @@ class HeldMessages {
     HeldState state;
     std::optional<HeldChoice> choice;
   };
-  mutable RecentHeld<Recent> recent_;
+  mutable RecentHeld<Recent> recent_;  // of those that are in no bucket
+  mutable RecentHeld<TimerBucket> recent_buckets_;
   HeldCounts counts_;  // of all lanes
   Lanes lanes_;
   // Of the batch that is being filled:
   absl::btree_set<uint32_t> changed_lanes_;
+  absl::btree_map<int64_t, ChangedBucket> changed_buckets_;
   std::vector<std::pair<LogPosition, HeldReleased>> releases_;
   // Trim() has deleted all rows below these, and does not step over them again.
   LogPosition ends_from_;

@@ -22,13 +22,16 @@ class RecentHeld {
     }
     return nullptr;
   }
-  void Put(int64_t id, const Value& value) {
-    if (newer_.size() == kEach) {
+  // The value stands for so many messages, at least one.
+  Value& Put(int64_t id, Value value, size_t messages = 1) {
+    if (newer_.size() + more_in_newer_ >= kEach) {
+      more_in_newer_ = 0;
       older_.swap(newer_);
       newer_.clear();
       newer_.reserve(kEach);
     }
-    newer_.insert_or_assign(id, value);
+    more_in_newer_ += messages - 1;
+    return newer_.insert_or_assign(id, std::move(value)).first->second;
   }
   void Erase(int64_t id) {
     newer_.erase(id);
@@ -39,6 +42,7 @@ class RecentHeld {
   using Table = absl::flat_hash_map<int64_t, Value>;
   static constexpr size_t kEach = 28'000;  // fits into 32,768 slots
   Table newer_, older_;
+  size_t more_in_newer_ = 0;  // messages beyond one for each element
 };
 
 }  // namespace fulmar::broker

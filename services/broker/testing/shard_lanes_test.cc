@@ -9,11 +9,13 @@
 #include <memory>
 #include <random>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/held/timers.h"
+#include "services/broker/state/timer_buckets.h"
 #include "services/broker/testing/shard_held_testing.h"
 #include "services/index/rows/queue_index.h"
 #include "services/index/rows/queue_rows.h"
@@ -122,7 +124,7 @@ TEST_F(ShardLanesTest, ANewLeaderServesOverdueFloodsAndAnotherTopicInTurns) {
   EXPECT_GE(std::min(Released("b"), Released("c")), kFlood / 2 - kMostAhead);
 }
 
-// A release reads two rows in scans, and changes two. Everything else is shared.
+// A bucket of some 50 such messages reads two rows in scans, and changes two.
 TEST_F(ShardLanesTest, AReleaseTouchesFewRowsAndSharesItsEntryOfTheLog) {
   world.Start();
   Flood("a", kFlood, InMs(absl::Minutes(1)));
@@ -133,9 +135,56 @@ TEST_F(ShardLanesTest, AReleaseTouchesFewRowsAndSharesItsEntryOfTheLog) {
 
   world.scheduler.RunFor(absl::Minutes(2));
 
-  EXPECT_LE(counted_->EndStep().rows, kFlood * 42 / 10);
+  EXPECT_LE(counted_->EndStep().rows, kFlood / 4);
   EXPECT_LE(world.Status().log.committed.value - before.value, kFlood / 200);
   EXPECT_EQ(Released("a"), kFlood);
+}
+
+TEST_F(ShardLanesTest, ALaneCanBeReadFromAndUpToAnyTimerOfABucket) {
+  world.Start();
+  const int64_t due_ms = InMs(absl::Minutes(1));
+  std::vector<int64_t> times;
+  for (int i = 0; i < 120; ++i) times.push_back(due_ms + i % 3);
+  Send("a", times);
+  Send("b", times);
+  const HeldMessages held(*world.kv);
+
+  const std::vector<HeldDue> all = held.Read(HeldLine::kTimers, {}, SIZE_MAX);
+
+  ASSERT_EQ(all.size(), 240U);
+  ASSERT_TRUE(std::ranges::is_sorted(all));
+  for (auto after = all.begin(); after + 7 < all.end(); ++after)
+    EXPECT_EQ(held.Read(HeldLine::kTimers, *after, 7), std::vector(after + 1, after + 8));
+}
+
+TEST(TimerBucketTest, EveryNumberOfATimerSurvivesAndACutRowIsDamage) {
+  const BucketedTimer waiting{.id = 3 * kIdsOfBucket,
+                              .state = {.parked = true,
+                                        .by_topic = true,
+                                        .lacks_choice = true,
+                                        .in_bucket = true,
+                                        .checks = 1,
+                                        .due_ms = INT64_MAX,
+                                        .body = {2},
+                                        .body_bytes = 3,
+                                        .topic_id = UINT32_MAX,
+                                        .tag_hash = 4,
+                                        .sender = UINT64_MAX,
+                                        .user = 5,
+                                        .key_hash = 6},
+                              .choice = {.queue = 7, .producer_group = 8}};
+  const BucketedTimer released{.id = LastIdOfBucket(3),
+                               .state = {.stage = HeldStage::kReleased, .in_bucket = true, .end = {9}}};
+  const std::string row = EncodeTimerBucket({waiting, released});
+
+  const TimerBucket read = DecodeTimerBucket(3, row).value();
+
+  const auto all_of = [](const BucketedTimer& timer) {
+    return std::tuple(timer.id, timer.state, timer.choice.queue, timer.choice.producer_group);
+  };
+  ASSERT_EQ(read.size(), 2U);
+  EXPECT_TRUE(all_of(read[0]) == all_of(waiting) && all_of(read[1]) == all_of(released));
+  EXPECT_TRUE(absl::IsDataLoss(DecodeTimerBucket(3, row.substr(0, row.size() - 1)).status()));
 }
 
 TEST_F(ShardLanesTest, ANewLeaderReleasesMessagesIntoTheQueuesThatWereChosen) {

@@ -24,8 +24,8 @@ class LostHeldMessageTest : public ShardHeldTest {
     ASSERT_THAT(world.Drain("later", "g"), testing::IsEmpty());  // From now on, the retention waits for this group.
     SendCommand command = ShardWorld::MakeSend("later", {"first", "second"}, "");
     command.type = 3;
-    for (NewMessage& message : command.messages)
-      message.delivery_ms = absl::ToUnixMillis(world.clock.Now() + absl::Hours(1));
+    int64_t due_ms = absl::ToUnixMillis(world.clock.Now() + absl::Hours(1));
+    for (NewMessage& message : command.messages) message.delivery_ms = due_ms--;  // So each has a row in the lane.
     world.shard->Send(std::move(command), [](const auto& sent) { EXPECT_TRUE(sent.ok()) << sent.status(); });
     Fill(2);
   }
@@ -93,7 +93,7 @@ TEST_F(LostHeldMessageTest, AReleasedOneWhoseRowCannotBeReadIsNotSkipped) {
   world.Stop();
   world.Start();
   index::KvBatch spoil;
-  for (const auto row = world.kv->Scan("wi", "wj"); row->Valid(); row->Next()) spoil.Put(row->key(), "?");
+  for (const auto row = world.kv->Scan("ws", "wt"); row->Valid(); row->Next()) spoil.Put(row->key(), "?");
   world.kv->Write(spoil);
 
   EXPECT_THAT(world.Drain("later", "g"), testing::IsEmpty());

@@ -125,6 +125,9 @@ class ShardStepsTest : public ShardHeldTest {
     return std::count_if(contents.begin(), contents.end(),
                          [&](const auto& row) { return row.first.starts_with(prefix); });
   }
+  static int64_t TimersIn(index::KvStore& kv) {
+    return std::ssize(HeldMessages(kv).Read(HeldLine::kTimers, {}, SIZE_MAX));
+  }
   int64_t Rows(std::string_view prefix) const { return RowsOf(*world.kv, prefix); }
 
   std::vector<StepCountingKv*> counted_;
@@ -157,7 +160,7 @@ TEST_F(ShardStepsTest, RetentionCarriesWaitingMessagesInBoundedSteps) {
 
   ExpectRemovedInBoundedSteps();
 
-  EXPECT_EQ(Rows("wt"), kStored);
+  EXPECT_EQ(TimersIn(*world.kv), kStored);
   EXPECT_EQ(Rows("wb"), kStored);
 }
 
@@ -1087,7 +1090,7 @@ TEST_F(FloodTest, WhatWaitsForItsTurnIsBounded) {
   EXPECT_GE(stored_.size(), 9u);
   EXPECT_FALSE(refused_.empty());
   EXPECT_NE(why_.message().find("topic 'later' gets messages faster"), std::string::npos) << why_;
-  EXPECT_EQ(Rows("wt"), std::ssize(stored_) * kBatch);
+  EXPECT_EQ(TimersIn(*world.kv), std::ssize(stored_) * kBatch);
 }
 
 TEST_F(FloodTest, WhatWaitsForItsTurnIsAnsweredWhenTheShardStops) {
@@ -1293,7 +1296,9 @@ TEST_F(FollowerStepsTest, AWaitingReceiveGetsNothingThatTheNextLeaderWouldNotKno
 TEST_F(FollowerStepsTest, ANewLeaderDoesNotCountTheMessagesBehindBlockedMessageGroups) {
   Store("ordered", kStored);
   const ReceiveCommand heads{.max_messages = 32, .auto_renew = true};
-  ASSERT_EQ(world.Receive("ordered", "g", heads).value().size(), 10u);
+  size_t out = 0;
+  while (out < 10) out += world.Receive("ordered", "g", heads).value().size();
+  ASSERT_EQ(out, 10u);
   ReceiveCommand passes = heads;
   passes.wait = absl::Seconds(1);
   ASSERT_FALSE(world.Receive("ordered", "g", passes).ok());
@@ -1343,7 +1348,7 @@ TEST_F(FollowerStepsTest, AFloodIsAppliedInBoundedStepsButSharesItsSyncs) {
 
   EXPECT_GE(world.Status().log.committed.value - before.committed.value, 32);
   for (auto& [id, replica] : replicas_) {
-    EXPECT_EQ(RowsOf(replica.kv, "wt"), 64 * 50) << id;
+    EXPECT_EQ(TimersIn(replica.kv), 64 * 50) << id;
     std::optional<absl::StatusOr<ShardStatus>> status;
     replica.shard->Status([&status](auto result) { status = std::move(result); });
     EXPECT_LE(world.Await(status)->log.syncs, before.syncs + 24) << id;  // each of the small segments takes some
