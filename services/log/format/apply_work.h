@@ -20,6 +20,7 @@ inline uint64_t WorkToApply(RecordType type, uint64_t records, uint64_t body_byt
       return records;
     case RecordType::kProgress:
     case RecordType::kProgressBatch:
+    case RecordType::kChannelRows:
     case RecordType::kDedupEntries:
     case RecordType::kMessagesRemoved:
     case RecordType::kLedgerRemoved:

@@ -8,10 +8,10 @@
 namespace fulmar::log {
 namespace {
 
-void AddBodyToQueue(const std::string& body, AppendQueue& queue) {
+void AddBodyToQueue(const std::string& body, AppendQueue& queue, RecordType type = RecordType::kMessage) {
   const auto size_of = [&](size_t) { return body.size(); };
   const auto write = [&](size_t, char* out) { body.copy(out, body.size()); };
-  queue.Add({.type = RecordType::kMessage, .count = 1, .body_bytes = body.size(), .size_of = size_of, .write = write},
+  queue.Add({.type = type, .count = 1, .body_bytes = body.size(), .size_of = size_of, .write = write},
             Durability::kSync, nullptr);
 }
 
@@ -38,6 +38,14 @@ TEST(AppendQueueTest, ASmallEntryAfterABurstTakesLittleMemory) {
 
   EXPECT_EQ(entry.memory_bytes, entry.payload_bytes);
   EXPECT_EQ(entry.payload_view().substr(kRecordHeaderBytes), "small");
+}
+
+TEST(AppendQueueTest, ListsOfAHundredChannelsAreNotAppliedInOneStep) {
+  AppendQueue queue(4 << 20);
+
+  for (int i = 0; i < 64; ++i) AddBodyToQueue(std::string(4000, 'x'), queue, RecordType::kChannelRows);
+
+  EXPECT_EQ(queue.TakeFront().record_count, 1U);
 }
 
 }  // namespace
