@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/common/base/status.h"
+#include "services/common/monitoring/log.h"
 #include "services/common/threads/thread_role.h"
 
 namespace fulmar::offset {
@@ -28,6 +29,7 @@ void Leadership::StartGrace() {
 }
 
 void Leadership::Begin() {
+  FULMAR_LOG(kInfo, "offset_service_leads", {{"term", context_.log->Replicas().term.value}});
   id_ = std::max<uint64_t>(1, context_.env.random.Next());
   since_ = context_.env.clock.Steady();
   shown_ = applied_;

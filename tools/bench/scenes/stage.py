@@ -3,10 +3,12 @@
 import argparse
 import contextlib
 import json
+import os
 import pathlib
 import signal
 import statistics
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -109,6 +111,28 @@ def memory_cgroup(name: str, mebibytes: int) -> Iterator[pathlib.Path]:
         except OSError as error:
             raise Skip(f"this machine allows no cgroup: {error}") from error
         yield group / "cgroup.procs"
+
+
+@contextlib.contextmanager
+def bare_syncs(folder: pathlib.Path) -> Iterator[list[float]]:
+    """Syncs a block as often as the neighbour sends, and yields the times in milliseconds, with the waits for a core.
+    No server could have been faster at that moment."""
+    times, over, pause = [0.0], threading.Event(), 1 / 25
+
+    def repeat(file: int) -> None:
+        while (begin := time.monotonic()) and not over.wait(pause):
+            os.pwrite(file, bytes(4096), 0)
+            os.fdatasync(file)
+            times.append((time.monotonic() - begin - pause) * 1000)
+
+    with (folder / "bare-syncs").open("wb") as file:
+        thread = threading.Thread(target=repeat, args=[file.fileno()])
+        thread.start()
+        try:
+            yield times
+        finally:
+            over.set()
+            thread.join()
 
 
 @dataclass
@@ -222,11 +246,14 @@ class Stage:
         self.ctl("topic", "create", name, f"--type={kind}", "--queues=1")
         before = self.offsets(name, 1)
         flags = [f"--type={kind}", f"--topic={name}", f"--group={name}", "--check", "--until-eof", "--duration=1m"]
-        with self.background(*self.load("end-to-end", *NEIGHBOUR, *flags)) as finish:
+        command = self.load("end-to-end", *NEIGHBOUR, *flags)
+        with bare_syncs(self.context.dir) as syncs, self.background(*command) as finish:
             wait_for(lambda: self.offsets(name, 1) > before, 0.02)
             yield
             report = json.loads(finish())
-        self.figures["neighbour_ms"] = max(report["latency"]["max"], report["send_latency"]["max"])
+        longest = max(report["latency"]["max"], report["send_latency"]["max"])
+        self.figures["neighbour_ms"] = max(longest - self.figures.get("election_ms", 0), 0)
+        self.figures["bare_sync_ms"] = max(syncs)
         self.figures["neighbour_refused"] = sum(report.get("refused", {}).values())
 
     @contextlib.contextmanager
