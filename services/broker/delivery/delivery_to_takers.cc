@@ -6,6 +6,7 @@
 
 #include "services/broker/delivery/delivery.h"
 #include "services/broker/delivery/retry.h"
+#include "services/broker/queue/key_turns.h"
 #include "services/common/monitoring/log.h"
 
 namespace fulmar::broker {
@@ -39,7 +40,13 @@ void Delivery::TakeLeft(Subscription& subscription, WaitingReceive& receive, int
       continue;
     }
     Taken taken = Taken::kDone;
-    if (queue.progress.IsWaiting(place.second, hold)) {
+    const bool waits = queue.progress.IsWaiting(place.second, hold);
+    const KeyTurns* const turns = subscription.turns().get();
+    if (waits && turns != nullptr && turns->IsAtLimit(queue.progress.Find(place.second)->key)) {
+      --budget;
+      queue.progress.EndWait(place.second, context_.NowMs());  // It comes again in a turn of its key.
+      changes_.Changed(queue);
+    } else if (waits) {
       taken = Take(queue, place.second, receive, bytes, budget);
     }
     if (taken == Taken::kHeld) --room;
@@ -80,7 +87,7 @@ Delivery::Taken Delivery::Decline(SubscribedQueue& queue, int64_t offset, const 
   const bool expected_only =
       std::all_of(others.begin(), others.end(), [](const Takers::Taker* other) { return other->unheard; });
   if (expected_only) hold_backs_.Note(subscription, HoldBack::kMembersExpected, others.front()->until_ms - now_ms);
-  if (expected_only && !subscription.ordered() && queue.progress.Find(offset) == nullptr) {
+  if (expected_only && queue.progress.in_lines() == nullptr && queue.progress.Find(offset) == nullptr) {
     queue.progress.PassOver(offset);
     return Taken::kLeft;
   }

@@ -391,6 +391,13 @@ absl::StatusOr<std::optional<int64_t>> MemberQueues::Admit(const PullCommand& pu
   const bool is_beyond = pull.refuse_outside && pull.offset > queue.counters.next;
   Group* const group = context_.state.FindGroup(pull.group);
   if (!pull.only_looks) FULMAR_RETURN_IF_ERROR(CheckReadsByOffset(context_.state, pull.group, queue));
+  if (!pull.only_looks && group != nullptr &&
+      index::IsFair(group->definition, context_.state.FindTopic(queue.id.topic_id)->definition)) {
+    return errors::IllegalConsumerGroup(absl::StrCat(
+        "group '", pull.group, "' takes turns between keys, which a consumer that reads by offset cannot do; ",
+        "consume with POP or with a client of version 5, or run `fulmarctl group update ", pull.group,
+        " --order concurrent`"));
+  }
   SubscribedQueue* own = Of(pull, group);
   bool skips_by_default = false;
   if (pull.has_queue && group != nullptr && !group->deleting) {

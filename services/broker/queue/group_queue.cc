@@ -11,6 +11,7 @@ namespace fulmar::broker {
 template <class Visit>
 void GroupQueue::ForEachActive(Visit visit) const {
   const auto is_active = [](const Flight& flight) {
+    if (flight.suspicion.is_suspect()) return true;
     if (flight.state == Flight::State::kWaiting) return flight.attempt == 0;
     return flight.state == Flight::State::kHeld || !flight.nacked || flight.auto_renew || flight.excused;
   };
@@ -84,9 +85,8 @@ void GroupQueue::CountEarlier(int64_t offset, int32_t attempts) {
   flight.since_ms = delivery.now_ms;
   flight.kept_s = 0;
   flight.batch = delivery.batch;
-  flight.alone = delivery.alone || (delivery.again && flight.alone);
   if (!delivery.again || flight.untried) ++flight.attempt;
-  flight.untried = flight.passed_over = flight.suspect = flight.repeats = false;
+  flight.untried = flight.passed_over = flight.repeats = false;
   ++out_;
   Changed(offset);
   SetTime(offset, flight, delivery.now_ms, delivery.until_ms);
@@ -96,7 +96,7 @@ void GroupQueue::CountEarlier(int64_t offset, int32_t attempts) {
 
 uint32_t GroupQueue::ContinueRun(int64_t first, absl::FunctionRef<bool(uint32_t distance)> belongs) {
   const Flight same = *Find(first);
-  if (!CountsAsOut(same)) return 0;
+  if (!CountsAsOut(same) || same.key != 0) return 0;
   uint32_t added = 0;
   const int64_t end = flights_.VisitRun(first + 1, first + 1 + (UINT32_MAX - same.serial), [&](Flight& flight) {
     if (flight.state != Flight::State::kHeld || flight.hold != same.hold + added + 1 || !belongs(added + 1)) return false;
@@ -154,7 +154,7 @@ bool GroupQueue::Acknowledge(int64_t offset, int64_t now_ms) {
 
 uint32_t GroupQueue::AcknowledgeRun(int64_t offset, uint32_t serial, uint32_t count) {
   uint32_t ended = 0;
-  if (ordered() != nullptr) {  // the end of one message may change the others
+  if (in_lines() != nullptr) {  // the end of one message may change the others
     for (; ended < count; ++ended) {
       if (Check(offset + ended, /*attempt=*/0, serial + ended, /*own_term=*/true) != Handle::kCurrent || Find(offset + ended)->repeats) break;
       MarkDone(offset + ended);
@@ -206,7 +206,6 @@ void GroupQueue::TakeBack(int64_t offset, Flight& flight, int64_t now_ms) {
   ClearTime(offset, flight);
   flights_[offset].state = Flight::State::kWaiting;  // It may be active again.
   flight.auto_renew = flight.acked = flight.paused = false;
-  flight.suspect = flight.alone;
   if (!flight.untried && flight.attempt > 0) --flight.attempt;
   flight.until_ms = now_ms;
   Changed(offset);
@@ -241,6 +240,7 @@ void GroupQueue::Reschedule(int64_t offset, int32_t attempt, int64_t now_ms, int
   ClearTime(offset, flight);
   flight.state = Flight::State::kOut;
   flight.nacked = flight.auto_renew;
+  if (flight.nacked) flight.suspicion = {};
   flight.auto_renew = false;
   flight.attempt = std::max(flight.attempt, attempt);
   flight.untried = flight.passed_over = false;
@@ -256,6 +256,8 @@ void GroupQueue::NoteFailure(int64_t offset) {
   if (flight == nullptr) return;
   if (CountsAsOut(*flight)) --out_;
   flight->nacked = true;
+  flight->suspicion = {};
+  Changed(offset);
 }
 
 void GroupQueue::NotePause(int64_t offset) {
@@ -266,13 +268,14 @@ void GroupQueue::Keep(int64_t offset, int32_t attempt, const Delivery& to) {
   Flight* found = flights_.Find(offset);
   // Our client also asks so whether it still holds a message. That must not hide a listener that hangs.
   const int64_t since_ms = found != nullptr && found->auto_renew && found->client == to.client ? found->since_ms : to.now_ms;
+  if (found != nullptr && found->client == 0 && !found->auto_renew) found->suspicion = {};  // Only its stream has broken.
   if (found != nullptr) found->auto_renew = false;  // else Reschedule() takes it for a failure
   Reschedule(offset, attempt, to.now_ms, to.until_ms, found == nullptr ? 0 : found->serial);
   found = flights_.Find(offset);
   if (found == nullptr) return;
   Flight& flight = *found;
   flight.auto_renew = to.auto_renew;
-  flight.in_doubt = flight.suspect = false;
+  flight.in_doubt = false;
   flight.client = to.client;
   flight.since_ms = since_ms;
   flight.kept_s = static_cast<int32_t>((to.now_ms - since_ms + 999) / 1000);
@@ -419,7 +422,8 @@ index::InFlight GroupQueue::Saved(int64_t offset, const Flight& flight, absl::Du
           .waiting_retry = waiting,
           .acknowledged = false,
           .batch = waiting ? 0 : flight.batch,
-          .failed = !waiting && flight.state == Flight::State::kOut && flight.nacked};
+          .failed = !waiting && flight.state == Flight::State::kOut && flight.nacked,
+          .suspicion = flight.suspicion.stored()};
 }
 
 void GroupQueue::Changed(int64_t offset) {
@@ -435,6 +439,7 @@ void GroupQueue::AddRestored(const index::InFlight& saved, const RestoreTimes& t
   flight.state = saved.waiting_retry ? Flight::State::kWaiting : Flight::State::kOut;
   flight.attempt = saved.attempt;
   flight.batch = saved.batch;
+  flight.suspicion = Suspicion(saved.suspicion);
   flight.auto_renew = saved.auto_renew;
   flight.since_ms = times.now_ms;
   flight.given_ms = saved.given > absl::ZeroDuration() ? absl::ToInt64Milliseconds(saved.given) : times.max_ms;
@@ -450,19 +455,21 @@ void GroupQueue::AddRestored(const index::InFlight& saved, const RestoreTimes& t
 }
 
 void GroupQueue::AddFrom(const Flight& other, int64_t offset, Flight& flight) {
-  const uint64_t group = flight.group;
+  const uint64_t group = flight.group, key = flight.key;
   flight = other;
   flight.group = group;
+  flight.key = key;
+  flight.at_work = false;
   last_hold_ = std::max(last_hold_, flight.hold);
   if (CountsAsOut(flight)) ++out_;
   if (flight.ready) ready_.insert(offset);
   else if (flight.state != Flight::State::kHeld) times_.Add(flight.until_ms, offset);
 }
 
-bool GroupQueue::IsOutAt(uint64_t client) const {
-  bool has = false;
-  if (out_ > 0) ForEachOut([&](const Flight& flight) { has = has || flight.client == client; });
-  return has;
+void GroupQueue::ForEachSuspect(absl::FunctionRef<void(Suspicion)> visit) const {
+  ForEachActive([&](int64_t, const Flight& flight) {
+    if (flight.suspicion.is_suspect()) visit(flight.suspicion);
+  });
 }
 
 bool GroupQueue::HasHeld() const {

@@ -18,6 +18,7 @@
 #include "services/broker/queue/offset_map.h"
 #include "services/broker/queue/passed_over.h"
 #include "services/broker/queue/queue_cursor.h"
+#include "services/broker/queue/suspicion.h"
 #include "services/common/threads/sliced_work.h"
 #include "services/index/progress.h"
 
@@ -42,9 +43,7 @@ struct Flight {
   bool auto_renew = false;
   bool in_doubt = false;   // its client may not have got it: it is renewed no more
   bool nacked = false;     // the consumer gave it back (shown as waiting for its retry)
-  bool suspect = false;    // its client vanished while it had it, and may have died of it
-  bool alone = false;      // it was delivered as a suspect, without others
-  uint8_t lone_tries = 0;  // that it is owed, since a push consumer vanished with it and others (Blame())
+  Suspicion suspicion{};   // that it kills its consumers; it ends when one of them reports a failure
   bool acked = false;      // ordered groups: counts when the messages of its message group before it are done
   bool repeats = false;    // ordered groups: a listener may have had an earlier one since, so no acknowledgement ends this delivery
   bool untried = false;    // ordered groups: its time ended behind an open message, so its last attempt does not count
@@ -52,6 +51,7 @@ struct Flight {
   bool excused = false;    // if its time ends, the attempt does not count: its client would have reported a failure, or is not to blame
   bool paused = false;     // its consumer has asked for a pause, so the attempt does not count when its time ends
   bool left = false;       // other members may take it at once: `until_ms` is when everybody looks at it again
+  bool at_work = false;    // fair groups: it counts towards the limit of its key
   index::Outcome outcome = index::Outcome::kAcknowledged;  // with `acked`: as what it will count
   int32_t attempt = 0;     // of the last delivery that counts, from 1; 0: there was none
   uint32_t serial = 0;     // of the delivery or change that made the valid handle; 0: by an earlier leader
@@ -62,18 +62,20 @@ struct Flight {
   int64_t given_ms = 0;    // how long until_ms was away when it was set
   int64_t since_ms = 0;    // of this delivery
   uint64_t group = 0;      // ordered groups: the line of its message group; 0: it stands in none
+  uint64_t key = 0;        // fair groups: its key, which is never 0
   uint64_t batch = 0;      // the receive that got it (delivered_batches.h)
 
   // A message also has a flight while it is read for its first delivery.
-  bool was_delivered() const { return attempt > 0 || serial != 0 || state == State::kOut; }
+  bool was_delivered() const { return attempt > 0 || serial != 0 || state == State::kOut || suspicion.is_suspect(); }
 };
 
 class ChannelQueue;
+class FairQueue;
 class OrderedQueue;
 
 // What one (group, queue) knows about consumption: the cursor, what is done above it, what is out, what waits for its retry.
 // A pure state machine: no clock, no log, no callbacks kept. Every offset is in exactly one of: done, flight, open (never delivered).
-// For groups that get message groups in order there is OrderedQueue.
+// For groups that get message groups in order there is OrderedQueue, and FairQueue uses its lines to take turns between keys.
 class GroupQueue {
  public:
   explicit GroupQueue(int64_t cursor) { cursor_.Reset(cursor); }
@@ -82,6 +84,10 @@ class GroupQueue {
   GroupQueue& operator=(const GroupQueue&) = delete;
   // Not null when the group gets its message groups in order.
   virtual OrderedQueue* ordered() { return nullptr; }
+  // Not null when the group takes turns between keys.
+  virtual FairQueue* fair() { return nullptr; }
+  // Not null in both cases, since messages then wait in lines.
+  virtual OrderedQueue* in_lines() { return nullptr; }
   // Not null when the members of the group get only the channels that they have subscribed to.
   virtual ChannelQueue* channels() { return nullptr; }
 
@@ -98,13 +104,13 @@ class GroupQueue {
     return flight != nullptr && flight->state == Flight::State::kHeld && flight->hold == hold;
   }
   // `again`: the answer of this attempt was lost, the attempt is the same.
-  struct Delivery { int64_t now_ms, until_ms; uint64_t client; uint32_t serial; bool auto_renew; bool again = false; uint64_t batch = 0; bool alone = false; bool excused = false; };
+  struct Delivery { int64_t now_ms, until_ms; uint64_t client; uint32_t serial; bool auto_renew; bool again = false; uint64_t batch = 0; bool excused = false; };
   // A held offset has had at least so many attempts, elsewhere.
   void CountEarlier(int64_t offset, int32_t attempts);
   // A held offset is out from now on; counts the attempt.
   const Flight& Deliver(int64_t offset, const Delivery& delivery);
   // Copies the flight of `first`, which was just delivered, to the offsets behind it while each `belongs`, with serials that grow by one. All of them must have been open
-  // when they were held, one right after the other. Returns how many are out. It may stop early: the caller takes the rest one by one. Not for an ordered queue.
+  // when they were held, one right after the other. Returns how many are out. It may stop early: the caller takes the rest one by one. Not for an ordered queue; a fair one copies nothing.
   uint32_t ContinueRun(int64_t first, absl::FunctionRef<bool(uint32_t distance)> belongs);
   // A held offset is not taken after all: ready again at `at_ms`. The attempt does not count. With kKeep the handle of the last
   // delivery stays good.
@@ -126,8 +132,8 @@ class GroupQueue {
   // ---- ending
   // False when it was done before. From any state.
   virtual bool MarkDone(int64_t offset, index::Outcome how = index::Outcome::kAcknowledged);
-  // The same for a whole range, in a time that does not grow with its length. Not for an ordered queue.
-  void MarkAllDone(index::OffsetRange range);
+  // The same for a whole range, in a time that does not grow with its length unless the queue is fair. Not for an ordered queue.
+  virtual void MarkAllDone(index::OffsetRange range);
   // What a consumer's acknowledgement does, after Check() has said kCurrent. False: the message `repeats`, and is ready to come again.
   bool Acknowledge(int64_t offset, int64_t now_ms);
   // Check() and Acknowledge() for up to `count` handles of this term, whose offsets and serials grow by one. Returns how many have ended, from the first on.
@@ -171,6 +177,7 @@ class GroupQueue {
   int64_t ReturnIf(absl::FunctionRef<bool(const Flight&)> ends, int64_t now_ms);
   // Visits those that are with a client now.
   void ForEachOut(absl::FunctionRef<void(const Flight&)> visit) const;
+  void ForEachSuspect(absl::FunctionRef<void(Suspicion)> visit) const;
   // How many wait that nobody has had yet, because they were left for another member.
   int64_t CountLeftUntried() const;
   // Deliveries that may not have reached their client. True: the progress said that one had.
@@ -181,6 +188,10 @@ class GroupQueue {
   // ---- moving
   // Counts nothing: for a progress that is being restored.
   virtual void ResetTo(int64_t cursor);
+  // The group had another order until now, with `other` as its queue (changing_order.cc). The caller continues the counts.
+  virtual void TakeOver(const GroupQueue& other);
+  // What is done above the cursor, ascending. A queue with lines leaves out what is too costly to find.
+  virtual std::vector<index::OffsetRange> DoneAboveCursor() const { return cursor_.RangesAbove(); }
   // A reset. The open messages below `cursor` end as `of_passed`, and the done ones from there on are offered again.
   void MoveTo(int64_t cursor, index::Outcome of_passed);
   // The group begins there: what lies below was never offered to it. Once the counts were stored, it was, and counts as skipped.
@@ -255,7 +266,7 @@ class GroupQueue {
   void ForEachFlight(absl::FunctionRef<void(int64_t offset, const Flight&)> visit) const { flights_.ForEach(visit); }
   static bool CountsAsOut(const Flight& flight) { return flight.state == Flight::State::kOut && !flight.nacked && !flight.ready; }
   // A message can be out without an attempt, because a last one does not count when its stream ends in order.
-  static bool WasDelivered(const Flight& flight) { return flight.attempt > 0 || CountsAsOut(flight); }
+  static bool WasDelivered(const Flight& flight) { return flight.attempt > 0 || CountsAsOut(flight) || flight.suspicion.is_suspect(); }
   // Only its attempts and what it is suspected of may be changed.
   Flight* FindForBlame(int64_t offset) { return flights_.Find(offset); }
   virtual bool Done(int64_t offset) const { return cursor_.Done(offset); }
@@ -265,8 +276,6 @@ class GroupQueue {
   virtual int64_t Lag(int64_t end) const { return end - cursor_.cursor() - cursor_.done_above(); }
   int64_t flights() const { return static_cast<int64_t>(flights_.size()); }
   int64_t out() const { return out_; }  // with a client now; flights() - out() wait
-  // Whether the client has one of them; as slow as there are many.
-  bool IsOutAt(uint64_t client) const;
   // Out, or held by somebody who works on it.
   int64_t busy() const { return out_ + flights() - std::ssize(times_) - std::ssize(ready_); }
   // Whether somebody works on one. In an ordered group, one that has ended behind an open message stays held, and does not count.
@@ -329,6 +338,8 @@ class GroupQueue {
   void SaveAnchor(CopyChain& chain, index::QueueProgress& out);
   // Says what has become of these ascending offsets.
   virtual void SaveOffsets(const std::vector<int64_t>& offsets, absl::Duration wall_minus_steady, index::QueueProgress& out) const;
+  // The offset lies after all of the ranges.
+  static void AddToRanges(int64_t offset, std::vector<index::OffsetRange>& ranges);
   // What Saved() says of a flight has changed. Only called with `follows_flights_`.
   virtual void OnFlightChanged(int64_t /*offset*/) {}
   static index::InFlight Saved(int64_t offset, const Flight& flight, absl::Duration wall_minus_steady);

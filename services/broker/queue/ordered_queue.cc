@@ -512,12 +512,6 @@ void OrderedQueue::SaveLines(std::vector<index::SavedLine>& saved) const {
   });
 }
 
-void OrderedQueue::TakeOver(const GroupQueue& concurrent) {
-  index::QueueProgress progress;
-  concurrent.Save({}, progress);
-  BeginAsConcurrent(progress, [&](const index::InFlight& saved, Flight& flight) { AddFrom(*concurrent.Find(saved.offset), saved.offset, flight); });
-}
-
 void OrderedQueue::BeginAsConcurrent(const index::QueueProgress& progress, absl::FunctionRef<void(const index::InFlight&, Flight&)> add) {
   ResetTo(progress.cursor);
   const int64_t flights_end = progress.in_flight.empty() ? 0 : progress.in_flight.back().offset + 1;

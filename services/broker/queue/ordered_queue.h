@@ -53,6 +53,7 @@ class OrderedQueue : public GroupQueue {
   OrderedQueue(int64_t cursor, MessageGroups& groups, size_t max_upcoming = 32)
       : GroupQueue(cursor), groups_(groups), max_upcoming_(max_upcoming) {}
   OrderedQueue* ordered() override { return this; }
+  OrderedQueue* in_lines() final { return this; }
 
   // ---- taking
   // The lowest head that was delivered before and whose time has come.
@@ -122,7 +123,8 @@ class OrderedQueue : public GroupQueue {
   common::SlicedWork RestoreInSlices(const index::QueueProgress& progress, RestoreTimes times) override;
   // The group was not ordered until now. What is out stays out, under the same handles; what was acknowledged behind an open message counts
   // with it. Where too much lies between, everything from the lowest open message on comes again.
-  void TakeOver(const GroupQueue& concurrent);
+  void TakeOver(const GroupQueue& other) override;
+  std::vector<index::OffsetRange> DoneAboveCursor() const override;
   Reopened Reopen(int64_t offset, int64_t now_ms) override;
   int64_t scattered() const override { return static_cast<int64_t>(lines_.size()); }
   void CheckCounts() const override;
@@ -150,6 +152,7 @@ class OrderedQueue : public GroupQueue {
     // The next ones that wait after `waiting`, ascending, with none left out. It only saves seeks, and may be cleared at any time.
     std::vector<int64_t> upcoming;
     uint64_t upcoming_edits = 0;  // MessageGroups::edits() when `upcoming` was begun
+    int64_t searched_to = 0;      // fair groups: no other message of the line lies between `waiting` and here
   };
 
   static uint64_t LineOf(uint64_t group, int64_t offset);

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/types/span.h"
+#include "services/broker/queue/fair_queue.h"
 #include "services/broker/queue/ordered_queue.h"
 #include "services/common/base/status.h"
 
@@ -36,6 +37,27 @@ class ListedGroups final : public MessageGroups {
   int64_t seeks = 0;
 };
 
+// The keys of a queue as a list.
+class ListedKeys final : public MessageKeys {
+ public:
+  absl::StatusOr<uint64_t> GroupOf(int64_t offset) override { return list.GroupOf(offset); }
+  void ForEachOf(uint64_t key, int64_t from, int64_t end, absl::FunctionRef<bool(int64_t)> visit) override {
+    longest_search = std::max(longest_search, end - from);
+    list.ForEachOf(key, from, end, visit);
+  }
+  uint64_t edits() const override { return list.edits(); }
+  int64_t first_kept() const override { return list.min; }
+  absl::Status Read(int64_t from, int64_t end, size_t most, std::vector<Keyed>& messages) override {
+    for (; from < end && messages.size() < std::min(most, most_read); ++from) {
+      if (const absl::StatusOr<uint64_t> key = list.GroupOf(from); key.ok()) messages.push_back({from, *key});
+    }
+    return absl::OkStatus();
+  }
+  ListedGroups list;
+  size_t most_read = SIZE_MAX;
+  int64_t longest_search = 0;
+};
+
 // The stored copies of one queue, as the offset service and the shard's log keep them.
 class StoredCopies {
  public:
@@ -59,7 +81,7 @@ class StoredCopies {
 
 // What one consumer group must know of one queue, said as simply as possible: one fate per message, everything by looking at all of them.
 // The model of GroupQueue, of OrderedQueue, and (in ShardModel) of what clients see. A message without a message group waits for nobody,
-// so a concurrent consumer group is one for which no message has any.
+// so a concurrent consumer group is one for which no message has any. So is a fair one: its keys only say which message is next.
 struct QueueModel {
   enum class Fate : uint8_t { kOpen, kHeld, kOut, kWaiting, kDone };
   struct Message {
@@ -145,6 +167,10 @@ struct QueueModel {
     if (!messages[i].untried && messages[i].attempt > 0) --messages[i].attempt;
     messages[i].noted = messages[i].for_good = false;
     Release(i, now);
+  }
+  void Reopen(size_t i) {
+    messages[i] = {};
+    cursor_ = std::min(cursor_, i);
   }
   // A listener has had message i, so the later ones of its message group are to come again; of those that are done, the ones from `from` on.
   void RepeatAfter(size_t i, size_t from) {

@@ -1,4 +1,4 @@
-// GroupQueue and OrderedQueue against one model of both.
+// GroupQueue, OrderedQueue and FairQueue against one model of all three.
 #include "services/broker/queue/queue_model.h"
 
 #include <gtest/gtest.h>
@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "services/broker/queue/key_turns.h"
 #include "services/common/sim/test_seed.h"
 
 namespace fulmar::broker {
@@ -22,25 +23,30 @@ using Handle = GroupQueue::Handle;
 
 constexpr size_t kMessages = 40;
 
+enum class Order { kConcurrent, kInOrder, kFair };
+
 // One queue and its model through the same random steps.
 class Pair {
  public:
-  Pair(std::mt19937_64& random, bool in_order) : random_(random), in_order_(in_order) {
+  Pair(std::mt19937_64& random, Order order) : random_(random), in_order_(order == Order::kInOrder), is_fair_(order == Order::kFair) {
     const uint64_t kinds = 1 + Below(8);
-    for (size_t i = 0; i < kMessages; ++i) groups_.of.push_back(in_order ? Below(kinds + 1) : 0);  // 0: a message without a group
+    for (size_t i = 0; i < kMessages; ++i) groups_.of.push_back(in_order_ ? Below(kinds + 1) : 0);  // 0: a message without a group
+    for (size_t i = 0; i < kMessages && is_fair_; ++i) keys_.list.of.push_back(MessageKeys::kWithoutKey + std::min(Below(kinds), Below(kinds)));
+    keys_.most_read = 1 + Below(kMessages);
     model_.groups = &groups_.of;
     model_.messages.resize(kMessages);
     model_.now = 1000;
     queue_ = NewQueue();
+    JoinNewTurns();
     rules_ = {.wall_minus_steady = absl::Seconds(5), .part_size = 1 + static_cast<int64_t>(Below(6)), .may_split = Below(8) != 0};
   }
 
   void Step() {
     const size_t i = Below(kMessages);
-    switch (Below(16)) {
+    switch (Below(is_fair_ ? 18 : 16)) {
       case 0: end_ = std::min<int64_t>(kMessages, end_ + static_cast<int64_t>(Below(6))); break;
       case 1:
-      case 2: Receive(1 + Below(5)); break;
+      case 2: is_fair_ ? ReceiveInTurns(1 + Below(8)) : Receive(1 + Below(5)); break;
       case 3:
       case 4: Deliver(i); break;
       case 5: Release(i); break;
@@ -51,6 +57,8 @@ class Pair {
       case 10: Crash(); break;
       case 11: AcknowledgeForgotten(i); break;
       case 12: ReportLate(i); break;
+      case 16: Reopen(i); break;
+      case 17: Below(4) == 0 ? ChangeOrderAndBack() : void(limit_ = static_cast<int64_t>(Below(4))); break;
       default: SaveNextCopy(); break;
     }
     Compare();
@@ -61,8 +69,18 @@ class Pair {
   std::unique_ptr<GroupQueue> NewQueue() {
     // Lines are short here. With small limits, they too go back and forth between their memory and the index.
     if (in_order_) return std::make_unique<OrderedQueue>(0, groups_, /*max_upcoming=*/Below(4) == 0 ? kMessages : Below(5));
+    if (is_fair_) return std::make_unique<FairQueue>(0, keys_, /*max_upcoming=*/Below(3));
     return std::make_unique<GroupQueue>(0);
   }
+  void JoinNewTurns() {
+    if (is_fair_) queue_->fair()->Join(turns_ = std::make_shared<KeyTurns>(), 0);
+  }
+  bool IsAtLimit(uint64_t key) {
+    int64_t at_work = 0;
+    for (size_t i = 0; i < kMessages; ++i) at_work += keys_.list.of[i] == key && (IsHeld(i) || (Of(i).fate == Fate::kOut && !model_.Due(i))) ? 1 : 0;
+    return limit_ > 0 && at_work >= limit_;
+  }
+  bool MayHaveTurn(size_t i) { return model_.MayTake(i, {}) && !IsAtLimit(keys_.list.of[i]); }
   QueueModel::Message& Of(size_t i) { return model_.messages[i]; }
   bool IsHeld(size_t i) const { return model_.messages[i].fate == Fate::kHeld && !model_.messages[i].for_good; }
 
@@ -93,6 +111,46 @@ class Pair {
     }
     if (taken.size() == wanted) return;
     for (size_t i = 0; i < static_cast<size_t>(end_); ++i) ASSERT_FALSE(model_.MayTake(i, taken)) << i << " is withheld";
+  }
+  // No key goes beyond its limit, and nothing else is withheld. While a key waits, another one has at most two turns: one as a quiet key, and one in the round.
+  void ReceiveInTurns(size_t wanted) {
+    FairQueue& fair = *queue_->fair();
+    const int64_t most_keys = Below(3) == 0 ? 1 + static_cast<int64_t>(Below(3)) : INT64_MAX;
+    turns_->SetLimit(limit_);
+    std::map<uint64_t, int> taken;
+    for (int32_t budget = INT32_MAX; wanted > 0; --wanted) {
+      std::optional<KeyTurns::Turn> turn;
+      do {
+        ASSERT_TRUE(fair.LookAhead(end_, most_keys, budget).ok());
+      } while (!(turn = turns_->Next(budget)) && fair.front() < end_);
+      if (!turn) break;
+      const auto i = static_cast<size_t>(turn->offset);
+      ASSERT_TRUE(MayHaveTurn(i)) << i;
+      if (++taken[keys_.list.of[i]] > 2 && most_keys == INT64_MAX) {
+        for (size_t j = 0; j < static_cast<size_t>(end_); ++j) ASSERT_FALSE(MayHaveTurn(j) && !taken.contains(keys_.list.of[j])) << j << " gets no turn";
+      }
+      model_.Hold(i);
+      Of(i).hold = fair.Hold(turn->offset);
+      turns_->EndTurn();
+    }
+    for (size_t i = 0; i < static_cast<size_t>(end_) && wanted > 0; ++i) ASSERT_FALSE(MayHaveTurn(i)) << i << " is withheld";
+  }
+  void Reopen(size_t i) {
+    const bool was_done = Of(i).fate == Fate::kDone;
+    ASSERT_EQ(queue_->Reopen(static_cast<int64_t>(i), model_.now), was_done ? GroupQueue::Reopened::kYes : GroupQueue::Reopened::kWasOpen) << i;
+    if (was_done) model_.Reopen(i);
+  }
+  // What was delivered stays as it is, and nothing that is done comes again.
+  void ChangeOrderAndBack() {
+    GroupQueue concurrent(0);
+    concurrent.TakeOver(*queue_);
+    for (QueueModel::Message& m : model_.messages) {
+      if (m.fate != Fate::kDone && m.attempt == 0) m = {};
+    }
+    ASSERT_EQ(concurrent.Lag(kMessages), model_.Lag());
+    queue_ = NewQueue();
+    JoinNewTurns();
+    queue_->TakeOver(concurrent);
   }
   void Deliver(size_t i) {
     if (Of(i).hold != 0) {
@@ -165,7 +223,7 @@ class Pair {
     ASSERT_EQ(merged->acked, then.acked);
     ASSERT_EQ(merged->in_flight, then.in_flight);
     ASSERT_EQ(merged->open, then.open);
-    for (index::QueueProgress* const each : {&*merged, &then}) std::ranges::sort(each->lines, {}, &index::SavedLine::group);
+    for (index::QueueProgress* const each : {&*merged, &then}) std::ranges::sort(each->lines, {}, [](const index::SavedLine& line) { return line.offsets.front(); });
     if (!then.lines.empty()) {
       ASSERT_EQ(merged->lines, then.lines);
     }
@@ -174,14 +232,17 @@ class Pair {
   void Crash() {
     std::optional<index::QueueProgress> saved = stored_.Merged();
     if (!saved || Below(6) != 0) return;
-    if (Below(2) == 0) saved->lines.clear();  // The index has them too.
+    if (Below(2) == 0 && !is_fair_) saved->lines.clear();  // The index has them too.
     const int64_t now = model_.now;
     model_ = moments_.at(saved->sequence).first;
     model_.Restart(now);
     for (QueueModel::Message& m : model_.messages) m.serial = m.hold = 0;
     lowest_delivered_ = kMessages;
     queue_ = NewQueue();
+    const bool is_restored_aside = is_fair_ && Below(2) == 0;
+    if (!is_restored_aside) JoinNewTurns();
     queue_->Restore(*saved, {.wall_minus_steady = absl::Seconds(5), .now_ms = now, .renew_until_ms = now});
+    if (is_restored_aside) JoinNewTurns();
     if (saved->sequence != sequence_) queue_->EndChain(Chain::kFlushed);  // Parts that do not count follow it.
     exact_from_ = saved->sequence;
     has_anchor_ = false;
@@ -209,6 +270,7 @@ class Pair {
   int64_t SomeTime(uint64_t within) { return model_.now + 1 + static_cast<int64_t>(Below(within)); }
 
   void Compare() {
+    if (is_fair_) queue_->Audit(kMessages);
     ASSERT_EQ(queue_->cursor(), static_cast<int64_t>(model_.cursor()));
     ASSERT_EQ(queue_->Lag(kMessages), model_.Lag());
     for (size_t i = 0; i < kMessages; ++i) {
@@ -217,8 +279,11 @@ class Pair {
   }
 
   std::mt19937_64& random_;
-  const bool in_order_;
+  const bool in_order_, is_fair_;
   ListedGroups groups_;
+  ListedKeys keys_;
+  std::shared_ptr<KeyTurns> turns_;
+  int64_t limit_ = 0;  // of each key
   QueueModel model_;
   SaveRules rules_;
   StoredCopies stored_;
@@ -231,12 +296,12 @@ class Pair {
   size_t lowest_delivered_ = kMessages;
 };
 
-void AgreeAfterEveryRandomStep(bool in_order, int runs) {
+void AgreeAfterEveryRandomStep(Order order, int runs) {
   const uint64_t seed = sim::TestSeed();
   SCOPED_TRACE(absl::StrCat("FULMAR_SEED=", seed));
   std::mt19937_64 random(seed);
   for (int run = 0; run < runs; ++run) {
-    Pair pair(random, in_order);
+    Pair pair(random, order);
     for (int step = 0; step < 500; ++step) {
       SCOPED_TRACE(absl::StrCat("run ", run, " step ", step));
       pair.Step();
@@ -247,8 +312,9 @@ void AgreeAfterEveryRandomStep(bool in_order, int runs) {
 
 // Goal: queue and model agree after every step of any sequence of steps, also over saves in changes and parts, and crashes: nothing is taken out of its turn,
 // nothing that may be taken is withheld, and what counts as done is the same. Replay: FULMAR_SEED=<seed>.
-TEST(QueueModelTest, AConcurrentQueueAgreesWithTheModelAfterEveryRandomStep) { AgreeAfterEveryRandomStep(/*in_order=*/false, 60); }
-TEST(QueueModelTest, AnOrderedQueueAgreesWithTheModelAfterEveryRandomStep) { AgreeAfterEveryRandomStep(/*in_order=*/true, 120); }
+TEST(QueueModelTest, AConcurrentQueueAgreesWithTheModelAfterEveryRandomStep) { AgreeAfterEveryRandomStep(Order::kConcurrent, 60); }
+TEST(QueueModelTest, AnOrderedQueueAgreesWithTheModelAfterEveryRandomStep) { AgreeAfterEveryRandomStep(Order::kInOrder, 120); }
+TEST(QueueModelTest, AFairQueueAgreesWithTheModelAfterEveryRandomStep) { AgreeAfterEveryRandomStep(Order::kFair, 200); }
 
 }  // namespace
 }  // namespace fulmar::broker

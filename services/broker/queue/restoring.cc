@@ -14,7 +14,7 @@ namespace fulmar::broker {
 using common::SlicedWork;
 
 SlicedWork GroupQueue::RestoreInSlices(const index::QueueProgress& progress, RestoreTimes times) {
-  // If the group was ordered when it was saved, everything from its first open message on comes again.
+  // If the group was ordered or fair when it was saved, everything from its first open message on comes again.
   ResetTo(progress.ordered ? index::LowestOpen(progress) : progress.cursor);
   if (progress.ordered) co_return;
   for (const index::OffsetRange& range : progress.acked) {
@@ -41,6 +41,7 @@ SlicedWork OrderedQueue::RestoreInSlices(const index::QueueProgress& progress, R
                       [&](const index::InFlight& saved, Flight& flight) { AddRestored(saved, times, flight); });
     co_return;
   }
+  if (progress.fair) co_return ResetTo(index::LowestOpen(progress));  // Its lines are those of other keys.
   bool fit = false;
   // The lines still count what retention has removed since, which would include the lowest message.
   if (!progress.lines.empty() && groups_.GroupOf(index::LowestOpen(progress)).ok()) {

@@ -25,11 +25,6 @@ bool IsLong(const CopyChain& chain) {
   return chain.changes_bytes >= chain.whole_bytes || chain.changes >= kMostChangesInChain;
 }
 
-void AddToRanges(int64_t offset, std::vector<index::OffsetRange>& ranges) {
-  if (ranges.empty() || ranges.back().end != offset) ranges.push_back({offset, offset});
-  ++ranges.back().end;
-}
-
 std::vector<index::OffsetRange> JoinedFrom(int64_t cursor, std::vector<index::OffsetRange> ranges) {
   std::ranges::sort(ranges, {}, &index::OffsetRange::begin);
   std::vector<index::OffsetRange> joined;
@@ -109,11 +104,16 @@ int64_t OrderedQueue::SavedAt(int64_t offset) const {
 
 // ---- writing
 
+void GroupQueue::AddToRanges(int64_t offset, std::vector<index::OffsetRange>& ranges) {
+  if (ranges.empty() || ranges.back().end != offset) ranges.push_back({offset, offset});
+  ++ranges.back().end;
+}
+
 SaveRest GroupQueue::SaveNext(Chain which, const SaveRules& rules, uint64_t& sequence, index::QueueProgress& out) {
   CopyChain* chain = chains_ == nullptr ? nullptr : (*chains_)[std::to_underlying(which)].get();
   const int64_t size = SavedSize();
   const bool is_noted =
-      size >= std::min(kNotedFrom, rules.part_size / 2) && size > 0 && (rules.may_split || ordered() == nullptr);
+      size >= std::min(kNotedFrom, rules.part_size / 2) && size > 0 && (rules.may_split || in_lines() == nullptr);
   const bool whole_is_better = chain == nullptr || !is_noted || chain->is_under_way() || IsLong(*chain) ||
                                chain->unsaved.size() > (size + 1) / 2;
   if (whole_is_better && !NeedsParts(rules)) {
@@ -153,7 +153,8 @@ void GroupQueue::SaveAnchor(CopyChain& chain, index::QueueProgress& out) {
   out.sequence = chain.base;
   out.whole_at = chain.last;
   out.replaces_changes = true;
-  out.ordered = ordered() != nullptr;
+  out.ordered = in_lines() != nullptr;
+  out.fair = fair() != nullptr;
   out.cursor = cursor();
 }
 

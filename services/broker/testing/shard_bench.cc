@@ -99,6 +99,32 @@ void SendReceiveAckInOrder(benchmark::State& state) {
 }
 BENCHMARK(SendReceiveAckInOrder)->ArgNames({"groups", "push"})->ArgsProduct({{32, 4, 1}, {0, 1}});
 
+// A backlog of so many keys, drawn at random, is read by an ordered group or by a fair one. Sends are not measured.
+void ReceiveAckBacklogOfKeys(benchmark::State& state) {
+  constexpr int kBacklog = 100'000;
+  BenchWorld world;
+  const auto order = state.range(1) != 0 ? index::DeliveryOrder::kFair : index::DeliveryOrder::kByTopic;
+  world.definitions.groups["g"] = {.name = "g", .version = 902};
+  world.definitions.groups["g"].order = order;
+  world.definitions.groups["g"].from = index::StartFrom::kEarliest;
+  std::vector<std::string> bodies(kBatch);
+  for (auto _ : state) {
+    state.PauseTiming();
+    for (int sent = 0; sent < kBacklog; sent += kBatch) {
+      for (std::string& body : bodies) body = absl::StrCat("k", world.random.Next() % static_cast<uint64_t>(state.range(0)), "-body");
+      world.shard->Send(ShardWorld::MakeFifo("fifo", bodies), [](const auto& result) { FULMAR_CHECK(result.ok()); });
+      world.scheduler.RunUntilIdle();
+    }
+    state.ResumeTiming();
+    for (int left = kBacklog, receives = 0; left > 0; ++receives) {
+      left -= world.ReceiveAndAck("fifo");
+      if (receives % 100 == 0) world.scheduler.RunFor(absl::Milliseconds(20));  // as at 160,000 messages a second
+    }
+  }
+  state.SetItemsProcessed(state.iterations() * kBacklog);
+}
+BENCHMARK(ReceiveAckBacklogOfKeys)->ArgNames({"keys", "fair"})->ArgsProduct({{10, 1000, 100'000}, {0, 1}})->Iterations(2);
+
 // Sent ahead, released at their time, received and acknowledged.
 void SendWaitReceiveAck(benchmark::State& state) {
   BenchWorld world;
