@@ -9,6 +9,7 @@ fulmar_library(fulmar_broker HOT
     base/auto_create.cc
     progress/background_writes.cc
     groups/backlog.cc
+    groups/busiest_keys.cc
     retention/capacity.cc
     progress/claim_keeper.cc
     base/client_table.cc
@@ -22,6 +23,7 @@ fulmar_library(fulmar_broker HOT
     send/dedup.cc
     delivery/delivery.cc
     delivery/delivery_in_order.cc
+    delivery/delivery_in_turns.cc
     delivery/delivery_to_takers.cc
     delivery/group_filters.cc
     delivery/hold_backs.cc
@@ -95,6 +97,10 @@ fulmar_library(fulmar_broker HOT
     delivery/retry_owners.cc
     settle/dead_letter_redrives.cc
     settle/dead_letter_retries.cc
+    # What a member may hold.
+    delivery/delivery_at_pace.cc
+    groups/pace/member_paces.cc
+    groups/pace/pace.cc
     # Streams.
     settle/batch_settlements.cc
     shard_calls.cc
@@ -105,6 +111,7 @@ fulmar_library(fulmar_broker HOT
     parts/handover.cc
     parts/index_upkeep.cc
     parts/inspection.cc
+    parts/lag_facts.cc
     parts/log_changes.cc
     parts/migration.cc
     parts/reports.cc
@@ -175,9 +182,13 @@ add_subdirectory(testing)
 # Members with different filters, and members that go, on a whole shard.
 fulmar_test(group_filters_test SRCS delivery/group_filters_test.cc DEPS fulmar_shard_world)
 # Why a group gets no message; planted faults that the checks of invariants must find.
+fulmar_test(fair_delivery_test SRCS delivery/delivery_in_turns_test.cc queue/fair_queue_test.cc DEPS fulmar_shard_world)
 fulmar_test(hold_backs_test SRCS delivery/hold_backs_test.cc queue/group_queue_checks_test.cc DEPS fulmar_shard_world)
 # Stored subscriptions and their balances, on whole shards.
 fulmar_test(subscriptions_test SRCS delivery/lasting_filters_test.cc delivery/stored_subscriptions_test.cc groups/starts/chosen_starts_test.cc queue/balance_test.cc DEPS fulmar_shard_world)
+
+# What a member may hold: the law with simulated listeners, and on whole shards.
+fulmar_test(pace_test SRCS groups/pace/pace_test.cc groups/pace/shard_pace_test.cc DEPS fulmar_shard_world)
 
 add_subdirectory(edge)
 add_subdirectory(stream)

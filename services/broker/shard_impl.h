@@ -69,6 +69,7 @@ class ShardImpl final : public Shard, private log::StateMachine {
   void Status(Done<ShardStatus> done) override;
   void OldestStoreTime(Done<absl::Time> done) override;
   void CollectLag(Done<std::vector<GroupLag>> done) override { reports_.CollectLag(std::move(done)); }
+  void CollectBacklogs(Done<Backlogs> done) override { reports_.CollectBacklogs(std::move(done)); }
   void Inspect(Done<Inspector*> look) override;
   void FindMessages(FindCommand command, Done<FindOutcome> done) override;
   void TraceMessage(FoundMessage message, Done<std::vector<TraceEvent>> done) override;

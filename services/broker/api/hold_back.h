@@ -32,7 +32,9 @@ enum class HoldBack : uint8_t {
 
   kNoChannels = 13,  // The group selects channels of a lite topic, and none of its members has subscribed to any.
   kSubscriberVanished = 14,  // A channel has a message, and only subscribers that have vanished.
-  kLast = kSubscriberVanished,
+  kMemberFull = 15,  // A member holds as much as it will finish soon, or as its group allows.
+  kKeysAtLimit = 16,  // All keys whose messages wait have as many at work as the group allows.
+  kLast = kKeysAtLimit,
 };
 
 // Whether the reason is the same for all receives of the group in the topic.
@@ -54,6 +56,8 @@ constexpr bool IsOfWholeGroup(HoldBack reason) {
     case HoldBack::kUnreadable:
     case HoldBack::kNoChannels:
     case HoldBack::kSubscriberVanished:
+    case HoldBack::kKeysAtLimit:
+    case HoldBack::kMemberFull:
       return false;
   }
   return false;

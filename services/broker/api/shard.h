@@ -357,6 +357,8 @@ class Shard : public log::ReplicaControl, public GroupCalls, public DeadLetterCa
   virtual void OldestStoreTime(Done<absl::Time> done) = 0;
   // Lag per group and topic, for metrics; sorted by group, then topic.
   virtual void CollectLag(Done<std::vector<GroupLag>> done) = 0;
+  // The same with the age of each lag, and what waits outside of lags. All is empty unless this replica serves.
+  virtual void CollectBacklogs(Done<Backlogs> done) = 0;
 
   // Lends `look` an inspector until it returns. Errors: those of a shard that does not serve.
   virtual void Inspect(Done<Inspector*> look) = 0;

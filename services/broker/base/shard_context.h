@@ -82,6 +82,10 @@ struct ShardContext : private Lifetime {
   // Whether a handle was made since the progress was claimed.
   bool IsOwn(const ReceiptHandle& handle) const { return handle.term == term && !serials.IsBefore(handle.serial, claim_mark); }
 
+  // Rules take a row that cannot be read for one that is gone. So from the first damage until the shard steps down, which
+  // takes up to a second, nothing may be delivered, removed or stored as progress.
+  bool IsIndexDamaged() const { return !state.damage().ok(); }
+
   // Asked right before state is told: another replica may lead by now, when this process was frozen or cut off.
   bool MayServe() const { return log->HoldsLease(); }
   // Asked right before messages are handed out. The next leader would not know of those that go out during the pause.

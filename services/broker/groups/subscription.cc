@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "services/broker/queue/fair_queue.h"
+#include "services/broker/queue/key_turns.h"
 #include "services/broker/state/batch_handle.h"
 #include "services/common/base/status.h"
 #include "services/common/threads/long_work.h"
@@ -12,6 +14,7 @@ namespace {
 
 std::unique_ptr<GroupQueue> MakeProgress(const Subscription& of, int64_t cursor, MessageGroups* groups) {
   if (of.channels() != nullptr) return std::make_unique<ChannelQueue>(cursor, static_cast<ChannelStore&>(*groups));
+  if (of.turns() != nullptr) return std::make_unique<FairQueue>(cursor, static_cast<MessageKeys&>(*groups));
   if (groups != nullptr) return std::make_unique<OrderedQueue>(cursor, *groups);
   return std::make_unique<GroupQueue>(cursor);
 }
@@ -27,7 +30,9 @@ SubscribedQueue::SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cur
       subscription(of),
       queue(its_queue),
       number(its_queue.id.queue),
-      progress(*progress_) {}
+      progress(*progress_) {
+  if (FairQueue* const fair = progress.fair()) fair->Join(of.turns(), number);
+}
 
 void SubscribedQueue::NoteSkipped(int64_t offset, const Takers::Message& message, const Filter* reader,
                                   absl::Time now) {
@@ -95,6 +100,7 @@ Subscription::Subscription(uint64_t its_id, Group& its_group, Topic& its_topic,
       succession(instance == nullptr ? nullptr : std::make_unique<Succession>()),
       change_mark(changes),
       ordered_(GetsInOrder(its_group, its_topic)),
+      turns_(index::IsFair(its_group.definition, its_topic.definition) ? std::make_shared<KeyTurns>() : nullptr),
       channels_(ShouldSelectChannels() ? std::make_unique<ChannelReaders>() : nullptr) {}
 
 bool Subscription::IsOthersChannel(uint64_t channel, uint64_t client, const ClientTable& clients) const {

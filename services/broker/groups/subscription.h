@@ -15,6 +15,7 @@
 #include "services/broker/groups/failure_runs.h"
 #include "services/broker/groups/fallbacks.h"
 #include "services/broker/groups/move_wait.h"
+#include "services/broker/groups/pace/member_paces.h"
 #include "services/broker/groups/place_id.h"
 #include "services/broker/groups/progress_writes.h"
 #include "services/broker/groups/queue_loan.h"
@@ -40,15 +41,17 @@
 // Consumers owns all of this. Threads: the shard's. Crash: only what ProgressFlusher has written is left.
 namespace fulmar::broker {
 
+class KeyTurns;
+
 // One group in one queue. A change of order replaces it, so a rule that keeps one beyond its step keeps the
 // subscription's id and the queue's number instead. Only the messages that a receive has taken point to it.
 class SubscribedQueue {
  private:
-  const std::unique_ptr<MessageGroups> message_groups_;  // null unless the group is ordered
+  const std::unique_ptr<MessageGroups> message_groups_;  // null unless the group is ordered or fair
   const std::unique_ptr<GroupQueue> progress_;
 
  public:
-  // If the subscription has channels(), `in_order` is a ChannelStore.
+  // If the subscription has channels(), `in_order` is a ChannelStore. If it has turns(), it is a MessageKeys.
   // Without `restored` progress, which borrows `in_order`, it begins at `cursor`.
   SubscribedQueue(Subscription& of, Queue& its_queue, int64_t cursor, std::unique_ptr<MessageGroups> in_order,
                   std::unique_ptr<GroupQueue> restored = nullptr);
@@ -133,6 +136,7 @@ class Subscription {
   const uint32_t topic_id;
 
   WaitingLine waiting;
+  MemberPaces paces;
   Suspects suspects{*this};
   Takers takers;
   DeliveredBatches batches;
@@ -148,6 +152,8 @@ class Subscription {
   const SubscribedQueues& queues() const { return queues_; }
   // Whether the progress of its queues is an OrderedQueue.
   bool ordered() const { return ordered_; }
+  // Not null if that is a FairQueue instead.
+  const std::shared_ptr<KeyTurns>& turns() const { return turns_; }
   // Not null if that is a ChannelQueue.
   ChannelReaders* channels() const { return channels_.get(); }
   // What channels() should be, by the definitions.
@@ -181,6 +187,7 @@ class Subscription {
 
   SubscribedQueues queues_;
   bool ordered_;
+  std::shared_ptr<KeyTurns> turns_;
   std::unique_ptr<ChannelReaders> channels_;
   int64_t out_ = 0;  // messages that are out, as Consumers::CountOut() last saw them
   std::shared_ptr<const HandleSource> handle_source_;

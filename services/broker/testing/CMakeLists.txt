@@ -72,12 +72,13 @@ fulmar_test(shard_by_offset_test SRCS shard_group_calls_test.cc models/shard_mod
 
 # Failed messages of groups with both kinds of members.
 fulmar_test(shard_retries_test SRCS ../settle/dead_letter_retries_test.cc ../settle/waiting_retries_test.cc shard_retries_test.cc DEPS fulmar_shard_world)
-fulmar_test(shard_remedies_test SRCS shard_remedies_test.cc DEPS fulmar_shard_world)
+fulmar_test(shard_remedies_test SRCS shard_backlogs_test.cc shard_remedies_test.cc DEPS fulmar_shard_world)
 
 # Delayed messages, recall, transactions; the same way.
 fulmar_test(shard_held_test HOT
   SRCS
     ../held/producers_test.cc
+    ../send/fair_keys_test.cc
     ../state/held_records_test.cc
     shard_lanes_test.cc
     shard_timers_test.cc
