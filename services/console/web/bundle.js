@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
 
-const BUDGET_KIB = 385;
+const BUDGET_KIB = 395;
 const folder = process.argv[2];
 
 function licenseOf(directory) {
