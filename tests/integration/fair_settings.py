@@ -126,7 +126,7 @@ def _(context: Context) -> None:
 
 @case("fair keys: a redriven dead letter gets its key again")
 def _(context: Context) -> None:
-    server = context.server()
+    server = context.server("--broker.receive.min_invisible_duration=1s")
     fair_group(server)
     server.ctl("group", "create", "fails", "--max-attempts", 1)
     send_of(server, "acme", 1)

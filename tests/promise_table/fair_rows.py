@@ -17,7 +17,7 @@ NO_PULLS = "Classic consumers that read whole queues cannot take turns between k
 def pull_is_refused(c: Cell) -> None:
     member = classic_consumer.Consumer(c.stage, c.group, [c.topic], lite=c.column == LITE).heartbeat()
     with member.socket:
-        check("fair" in member.pull(c.topic, 0).remark, "the refusal does not name the reason")
+        check("turns between keys" in member.pull(c.topic, 0).remark, "the refusal does not name the reason")
 
 
 RECEIVERS_ONLY = [refused(CLASSIC, NO_PULLS, pull_is_refused)]
