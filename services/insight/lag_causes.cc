@@ -399,6 +399,7 @@ bool ComesFrom(const v1::Finding& cause, const v1::Finding& refusal) {
 std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   std::vector<v1::Finding> held_back = CausesInShards(reading);
   const auto excuses_pace = [&](const OfHoldBack& row) { return row.excuses_pace && IsHeldBack(reading, row.reason); };
+  const bool has_mostly_suspects = 2 * reading.suspects() > reading.backlog().lag();
   std::vector<v1::Finding> causes = StuckMembers(group, reading, now);
   if (std::optional<v1::Finding> cause = causes.empty() ? CauseIn(group, reading, now) : std::nullopt) {
     const bool is_behind = BlamesPace(*cause) || (Is(*cause, kMeasuring) && reading.backlog().has_done_rate());
@@ -406,10 +407,10 @@ std::vector<v1::Finding> CausesInTopic(const v1::GroupFigures& group, const v1::
       causes.push_back(FindingOf(kWaitsForMember, {{"group", reading.group()}, {"topic", reading.topic()}}));
     } else if (SaysNothingIsRead(*cause) && !held_back.empty()) {
       held_back.front().set_severity(cause->severity());
-    } else if (Is(*cause, kCatchingUp) && 2 * reading.suspects() > reading.backlog().lag()) {
+    } else if (Is(*cause, kCatchingUp) && has_mostly_suspects) {
       // Suspects do not go at an even pace, so only their own cause knows the time.
     } else if (!BlamesPace(*cause) || std::ranges::none_of(kHoldBacks, excuses_pace)) {
-      if (IsAboutPace(*cause) && !group.incomplete()) AddLimitOfPace(reading, *cause);
+      if (IsAboutPace(*cause) && !group.incomplete() && !has_mostly_suspects) AddLimitOfPace(reading, *cause);
       causes.push_back(*std::move(cause));
     }
   }

@@ -134,6 +134,13 @@ TEST(PaceLimitsTest, SuspectsAreCountedOnAllShardsAndTheSlowestShardGivesTheirTi
   EXPECT_THAT(VerdictOver({Shrinking(9) + "suspects: 9", many}).text(), testing::EndsWith("left: 389."));
 }
 
+TEST(PaceLimitsTest, NoConsumersAreAdvisedForALagOfSuspects) {
+  const std::string waits = "backlog {lag: 40 oldest {seconds: 1} done_rate: 1} ";
+
+  EXPECT_EQ(LimitOver({waits + "suspects: 39"}), "");
+  EXPECT_EQ(LimitOver({waits + "suspects: 2"}), "unknown");
+}
+
 TEST(PaceLimitsTest, TheBusiestKeysAreSummedOverTheShards) {
   const v1::GroupFigures group =
       FiguresOver({"keys {key: 'a' waiting: 9} keys {key: 'b' waiting: 5 at_work: 1}", "keys {key: 'b' waiting: 5}"});

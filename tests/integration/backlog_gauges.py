@@ -20,6 +20,7 @@ AGE_OF_BILLING = AGE + '{group="billing",topic="t"}'
 
 def gauges(server):
     """Returns those of the four series that the server shows."""
+    until(server._serving, SECONDS, "it says where its metrics are")
     samples = dict(line.rsplit(" ", 1) for line in server.http("/metrics")[1].splitlines())
     return {name: float(samples[name]) for name in (LAG, AGE_OF_BILLING, DEAD_LETTERS, DELAYED) if name in samples}
 
@@ -90,11 +91,13 @@ def _(context):
 
 
 def await_limit(api, group, limit):
-    def find():
+    end = time.monotonic() + 45
+    while True:
+        figures = api.figures(group)
+        if found := [cause for cause in figures["causes"] if cause["arguments"].get("limit") == limit]:
+            return found[0]
+        check(time.monotonic() < end, "no cause has the limit", limit, figures["causes"], figures["readings"])
         time.sleep(0.5)  # sets the rate
-        return next((one for one in api.figures(group)["causes"] if one["arguments"].get("limit") == limit), None)
-
-    return until(find, 60, f"the limit {limit} of {group}")
 
 
 @case("group why: more classic members are advised only while there are queues for them")
@@ -105,7 +108,8 @@ def _(context):
         api.group(group, "orders")
     for _ in range(4):
         api.send("orders", *"x" * 30)
-    members = [SlowMember(server, group, ["orders"], start=FIRST) for group in ("few", "enough", "enough", "enough")]
+    groups = {"a": "few", "b": "enough", "c": "enough", "d": "enough"}
+    members = [SlowMember(server, group, ["orders"], client, start=FIRST) for client, group in groups.items()]
 
     def finish_one_each():
         for member in members:
@@ -147,6 +151,7 @@ def _(context):
 
     with consuming(server, "jobs", "busy", *slow), consuming(server, "jobs", "limited", *slow):
         check("More consumers or threads help" in await_limit(api, "busy", "members_busy")["remedy"], "the remedy")
+        same(len(api.figures("busy")["readings"][0]["workers"]), 1, "the workers")
         await_limit(api, "limited", "keys")
         why = server.ctl("group", "why", "limited")
     check("--max-per-key" in why and "BUSIEST KEYS" in why and "acme" in why, why)

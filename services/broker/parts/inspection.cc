@@ -462,17 +462,33 @@ class ShardInspector final : public Inspector {
     }
   }
 
+  // Returns pairs of a topic and a client id, sorted. The shard does not note which guest, such as `fulmarctl receive
+  // --exec`, asks for which topic, so each counts in all topics that have had one.
+  std::set<std::pair<std::string, std::string>> ReadersAndGuestsOf(const Group& group) {
+    const auto members = broker::ReadersOf(group, consumers_, members_, clients_);
+    std::set<std::pair<std::string, std::string>> readers(members.begin(), members.end());
+    if (group.definition.mode == index::ConsumeMode::kBroadcast) return readers;
+    const std::vector<uint64_t> clients = clients_.NumbersOf(group.definition.name);
+    consumers_.ForEachOfGroup(group.definition.name, [&](const Subscription& place) {
+      if (!place.activity.has_had_guest()) return;
+      for (const uint64_t client : clients) {
+        if (clients_.IsGuest(client)) readers.emplace(place.topic_name(), clients_.IdOf(client));
+      }
+    });
+    return readers;
+  }
+
   void AddWorkers(const Group& group, Readings& by_topic) {
     if (std::ranges::none_of(by_topic, [](const auto& each) { return each.second.lag > 0; })) return;
     const std::string& name = group.definition.name;
     const absl::btree_set<std::string>& receivers = consumers_of_[name];
-    for (auto& [topic, client_id] : broker::ReadersOf(group, consumers_, members_, clients_)) {
+    for (const auto& [topic, client_id] : ReadersAndGuestsOf(group)) {
       const auto found = by_topic.find(topic);
       if (found == by_topic.end() || found->second.lag == 0) continue;
       common::CountVisits(1);
       const bool receives = receivers.contains(client_id);  // A member that pops is a receiver too.
       if (receives || members_.Find(name, client_id) != nullptr)
-        found->second.workers.push_back({.client_id = std::move(client_id), .owns_queues = !receives});
+        found->second.workers.push_back({.client_id = client_id, .owns_queues = !receives});
     }
     for (auto& [topic, reading] : by_topic) AddWorkOfWorkers(reading);
   }
