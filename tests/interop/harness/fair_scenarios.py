@@ -38,7 +38,9 @@ def take_turns(c, setting, **options):
         check(max(places) < NEXT_DELIVERIES, f"{setting}: the jobs of quiet keys came after {places} others")
 
         def is_shared():
-            return most_at_work([one for one in crew.deliveries() if number_of(one) in busy], 1000) == 2 * LISTENERS
+            jobs = [[one for one in worker.deliveries() if number_of(one) in busy] for worker in crew.workers]
+            most = [most_at_work(some, crew.work_ms) for some in (*jobs, jobs[0] + jobs[1])]
+            return most[0] == most[1] == LISTENERS < most[2]
 
         crew.start()
         wait_until(is_shared, f"{setting}: the busy key does not get all listeners of two workers")

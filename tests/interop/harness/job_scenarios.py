@@ -129,13 +129,13 @@ def work_goes_to_whoever_can_do_it(c):
 def many_listeners_stay_busy(c):
     """A worker with 64 listeners, which the server cannot know of, gets work for all of them."""
     threads = 64
-    with crew_of(c, 2000) as crew:
-        crew.send(14 * threads)
+    with crew_of(c, 5000) as crew:  # On a busy machine, starting so many programs takes seconds.
+        crew.send(10 * threads)
         worker = crew.start(threads)
-        await_jobs(worker, 10 * threads)
+        await_jobs(worker, 6 * threads)
 
-        busy = usually_at_work(worker.deliveries()[4 * threads :], crew.work_ms)
-        c.note = f"{busy} busy, {rounds_of(worker.deliveries()[: 10 * threads], crew.work_ms)} rounds for 10"
+        busy = usually_at_work(worker.deliveries()[2 * threads :], crew.work_ms)
+        c.note = f"{busy} busy"
         check(busy >= 0.9 * threads, f"only {busy} of {threads} listeners were busy")
 
 

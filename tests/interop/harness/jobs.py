@@ -199,9 +199,7 @@ class Crew:
             answer = port.call("receive", **names, maxMessages=threads, wait="2s") or {"messages": []}
             now_ms = time.time() * 1000
             return [
-                seen(base64.b64decode(one["bodyBase64"]), self.name, TAG, one["attempt"], now_ms, False)._replace(
-                    handle=one["receiptHandle"]
-                )
+                seen(one["body"], self.name, TAG, one["attempt"], now_ms, False)._replace(handle=one["receiptHandle"])
                 for one in answer["messages"]
             ]
 

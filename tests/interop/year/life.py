@@ -65,7 +65,8 @@ def draw_guests(site, languages, seed, takes_all, is_final):
     others = (
         [*classic_teams.KINDS, held_team.HeldTeam, simple_team.SimpleTeam, cache_team.CacheTeam] if has_java else []
     )
-    if is_final and {*job_team.LANGUAGES} <= set(languages) and "--fair-key" in site.run("--help-all").stdout:
+    can_be_fair = is_final and "--fair-key" in site.run("topic", "create", "--help").stdout
+    if can_be_fair and {*job_team.LANGUAGES} <= set(languages):
         others.append(job_team.JobTeam)
     return guests + [kind(site, seed) for kind in some(others, "guest")]
 

@@ -232,6 +232,7 @@ public class ClassicAgent {
     if (r.has("pop")) { // Version 4 has neither method.
       DefaultMQPushConsumer.class.getMethod("setClientRebalance", boolean.class).invoke(consumer, false);
       DefaultMQPushConsumer.class.getMethod("setPopInvisibleTime", long.class).invoke(consumer, 10_000L);
+      consumer.setMqClientApiTimeout(4 * r.get("request_timeout_ms").getAsInt()); // The first calls also load the client's classes.
     }
     if (r.has("threads")) {
       consumer.setConsumeThreadMin(r.get("threads").getAsInt());
