@@ -22,7 +22,7 @@ TENTH = part(10)
 LOT = part(1000)  # how many messages have the lot 0
 HOUR_MS = 3_600_000
 PAIRS = 5
-KEY_COUNTS = (10, 100_000)
+KEY_COUNTS = (10, 1000, 100_000)
 PUSH_INTERFACES = ("official", "library")
 
 # The sections of the manual that describe each interface as such.
@@ -147,6 +147,10 @@ def failures() -> Iterator[Scene]:
         ],
     )
 
+    commands = ("group delete t --force", "group undelete t", "group reset-offset t --topic=t --to=earliest")
+    remedies = [named(f"ordered: {row.name}", row) for row in (command(line, builds=True) for line in commands)]
+    yield Scene(100_000, "stream", [ordered, own_groups, FAIL_BULK, *remedies], [ROOM])
+
     due = Row("ordered: all retries fall due", "retries#who-gets-a-retry", [TAKE_BULK], [metric("redelivered_total")])
     yield Scene(50_000, "stream", [ordered, own_groups, steps.fail_until_soon, due])
 
@@ -221,6 +225,8 @@ def floods() -> Iterator[Scene]:
     )
     repeated = Row("dedup window: all are repeats", dedup, [repeat], [metric("deduplicated_total")])
     yield Scene(50_000, "official", [window, repeat, repeated, Row("dedup window: 200 callers flood", dedup, [crowd])])
+
+    yield Scene(50_000, "official", [create(), Row("200 callers flood", "", [crowd])])
 
     halves = "transactions#when-the-producer-does-not-decide"
     yield Scene(
