@@ -238,6 +238,21 @@ TEST_F(FilterCatchUpTest, OnlyTheMessageGroupsOfSkippedMessagesComeAgainAndEndOn
   EXPECT_THAT(GetSoon(By("service", "p || r")), ElementsAre("k-r2", "k-p3", "k-r4"));
 }
 
+TEST_F(FilterCatchUpTest, AMessageThatWasLeftForAnotherMemberDoesNotPassOneThatCameBack) {
+  definitions.topics["t"].type = index::TopicType::kFifo;
+  Start();
+  Get(By("other", "x"));
+  PutInOrder({"k-r1", "k-x2"});
+  ASSERT_THAT(Get(By("paid", "p")), IsEmpty());
+  const auto came_back = Receive("t", "g", By("refund", "r"));
+  ASSERT_THAT(came_back.value(), SizeIs(1));
+
+  EXPECT_THAT(Get(By("other", "x")), IsEmpty());
+
+  ASSERT_TRUE(Ack("t", "g", came_back->front().receipt_handle).ok());
+  EXPECT_THAT(Get(By("other", "x")), ElementsAre("k-x2"));
+}
+
 TEST_F(FilterCatchUpTest, AMessageThatWasSkippedBehindAnOpenOneComesToo) {
   definitions.topics["t"].type = index::TopicType::kFifo;
   Start();
