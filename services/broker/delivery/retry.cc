@@ -16,7 +16,7 @@ constexpr absl::Duration kShardsApart = absl::Seconds(15);
 // messages may have ended earlier, as with POP. Then only a message that went out alone uses up an attempt.
 constexpr int64_t kSeveral = 2;
 
-// For messages that no listener may have seen: their client has said goodbye, the server has ended their stream, or the leader has changed.
+// For messages that no listener may have seen: the server has ended their stream, or the leader has changed.
 void SpareLastAttempt(Flight& flight, const index::RetryPolicy& policy) {
   if (!flight.ready && AttemptsAreUsedUp(policy, flight.attempt)) flight.attempt = policy.max_attempts - 1;
 }
@@ -113,11 +113,10 @@ void RetryTimes::ClientsGone(const std::vector<uint64_t>& clients, Presence how,
       subscription.activity.ForgetClient(client);
       subscription.suspects.ForgetClient(client);
     }
-    const index::RetryPolicy& policy = subscription.group->definition.retry;
     const auto end_ms = [&](Flight& flight) {
       const bool is_popped = flight.excused;
       if (how == Presence::kLeft) {
-        if (!is_popped) SpareLastAttempt(flight, policy);
+        flight.excused = true;  // It would have reported a failure before its goodbye.
         return now_ms + absl::ToInt64Milliseconds(context_.options.give_back_delay);
       }
       const absl::Duration wait = NoteCrash(subscription, flight, std::max(messages_of[flight.client], is_popped ? kSeveral : 1));

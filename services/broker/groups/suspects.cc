@@ -40,7 +40,7 @@ int64_t Suspects::BusyForMs(Consumers& consumers, uint64_t client, int64_t now_m
   const auto found = rounds_.find(client);
   if (found == rounds_.end()) return 0;
   const Round& round = found->second;
-  if (round.awaited) return IsStillAwaited(round) && HasMessages(consumers, client, now_ms) ? times::kAloneMs : 0;
+  if (round.size == 0) return IsStillAwaited(round) && HasMessages(consumers, client, now_ms) ? times::kAloneMs : 0;
   return round.is_closed() ? WorksForMs(client, now_ms) : 0;
 }
 
@@ -69,11 +69,14 @@ Suspects::Ruling Suspects::Ask(Consumers& consumers, const Asker& asker, Message
     return suspicion.goes_alone() && asker.has_taken ? Ruling::kEndAnswer : Ruling::kTake;
 
   const auto found = rounds_.find(asker.client);
-  const Round* const round = found == rounds_.end() ? nullptr : &found->second;
+  Round* const round = found == rounds_.end() ? nullptr : &found->second;
   if (round != nullptr && flight == nullptr) return Ruling::kPassQueue;
   // Other messages that are due may join a round, since they can hide suspects that follow them in their queue.
-  if (round != nullptr && !round->awaited)
-    return round->size < std::min(round->max_size, suspicion.round_size()) ? Ruling::kTake : Ruling::kEndAnswer;
+  if (round != nullptr && round->size > 0) {
+    if (round->size < std::min(round->max_size, suspicion.round_size())) return Ruling::kTake;
+    if (suspicion.needs_round()) round->awaited = message;  // Otherwise it could cut the next round short, too.
+    return Ruling::kEndAnswer;
+  }
   if (!suspicion.needs_round())
     return round == nullptr || round->awaited->queue == message.queue ? Ruling::kTake : Ruling::kPassQueue;
   // If one of the client's other messages killed it, the suspects would be blamed again.
@@ -86,20 +89,21 @@ bool Suspects::NoteTaken(const Asker& asker, Message message, int64_t now_ms) {
   const Suspicion suspicion = FlightOf(message)->suspicion;
   if (!WorksInRounds(asker.command)) return suspicion.goes_alone();
   const auto found = rounds_.find(asker.client);
-  if (!suspicion.needs_round() && (found == rounds_.end() || found->second.awaited)) return false;
+  if (!suspicion.needs_round() && (found == rounds_.end() || found->second.size == 0)) return false;
   Round& round = rounds_[asker.client];
-  round.awaited.reset();
   round.open.push_back(message);
   ++round.size;
   round.max_size = std::min(round.max_size, suspicion.round_size());
   round.since_ms = now_ms;
-  return round.is_closed();
+  // The turns of a fair group scatter suspects of different round sizes, and each small one would cut a round short.
+  // So the rest of the round comes with the next answer, which takes what is due in a fixed order.
+  return round.is_closed() || (round.size == 1 && of_.turns() != nullptr);
 }
 
 bool Suspects::NoteNothingTaken(Consumers& consumers, uint64_t client, int64_t now_ms) {
   const auto found = rounds_.find(client);
   if (found == rounds_.end()) return false;
-  if (!found->second.awaited) found->second.max_size = found->second.size;
+  if (found->second.size > 0) found->second.max_size = found->second.size;
   // A client that waits for nothing, and did not get its suspect all the same, is kept from it by another rule.
   if (BusyForMs(consumers, client, now_ms) == 0) rounds_.erase(found);
   return true;
@@ -107,12 +111,13 @@ bool Suspects::NoteNothingTaken(Consumers& consumers, uint64_t client, int64_t n
 
 void Suspects::Update(uint64_t client, int64_t now_ms) {
   const auto found = rounds_.find(client);
-  if (found == rounds_.end() || IsStillAwaited(found->second)) return;
+  if (found == rounds_.end()) return;
   Round& round = found->second;
   while (!round.open.empty() && !IsWith(client, round.open.back())) round.open.pop_back();
   if (WorksForMs(client, now_ms) > 0) return;
-  if (!round.awaited) last_round_ms_ = std::min(now_ms - round.since_ms, times::kAloneMs);
-  rounds_.erase(found);
+  if (round.size > 0) last_round_ms_ = std::min(now_ms - round.since_ms, times::kAloneMs);
+  round = {.awaited = round.awaited};
+  if (!IsStillAwaited(round)) rounds_.erase(found);
 }
 
 const Flight* Suspects::FlightOf(Message message) const {

@@ -60,9 +60,9 @@ class Suspects {
     int32_t queue = 0;
     int64_t offset = 0;
   };
-  // A round is awaited, then takes messages, and is then closed.
+  // A round is awaited while it is empty, then takes messages, and is then closed.
   struct Round {
-    std::optional<Message> awaited;  // The client gets this one when it has finished its others.
+    std::optional<Message> awaited;  // The client gets this one when it has finished what it has now.
     std::vector<Message> open;       // Update() removes those that are finished, from the back.
     int64_t size = 0, max_size = INT64_MAX;
     int64_t since_ms = 0;  // when the last message was added

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/container/btree_set.h"
-#include "services/broker/base/attempts.h"
 #include "services/broker/queue/delivered_batches.h"
 #include "services/common/base/errors.h"
 #include "services/common/base/status.h"
@@ -31,13 +30,11 @@ absl::btree_set<std::string> GroupsWithStreams(Consumers& consumers, uint64_t cl
 // As RetryTimes::ClientsGone() after a goodbye, but only for what the client has got without a stream.
 void GiveBackOutsideStreams(ShardContext& context, Subscription& subscription, uint64_t client, QueueChanges& changes) {
   const int64_t now_ms = context.NowMs();
-  const index::RetryPolicy& policy = subscription.group->definition.retry;
   const auto ends = [client](const Flight& flight) {
     return flight.client == client && !DeliveredBatches::IsOfStream(flight.batch);
   };
   const auto end_ms = [&](Flight& flight) {
-    if (!flight.ready && !flight.excused && AttemptsAreUsedUp(policy, flight.attempt))
-      flight.attempt = policy.max_attempts - 1;
+    flight.excused = true;
     return now_ms + absl::ToInt64Milliseconds(context.options.give_back_delay);
   };
   for (auto& queue : subscription.queues()) {

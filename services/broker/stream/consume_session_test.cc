@@ -131,12 +131,12 @@ TEST_F(ConsumeSessionTest, AGoodbyeUnderItsClientIdTakesNothingFromAnOpenStream)
   for (const char* const group : {"g", "", "h"}) world.shard->ClientTerminated({.client_id = "consumer"}, group);
 
   world.Pass(3);
-  EXPECT_EQ(Seen(other), "b2|") << "what the client has got without a stream";
+  EXPECT_EQ(Seen(other), "b1|") << "what the client has got without a stream";
   world.Pass(600);
-  EXPECT_EQ(Seen(other), "b2|");
+  EXPECT_EQ(Seen(other), "b1|");
   staying.CloseRequests();
   world.Pass();
-  EXPECT_EQ(Seen(other), "b2|a1|");
+  EXPECT_EQ(Seen(other), "b1|a1|");
 }
 
 TEST_F(ConsumeSessionTest, AFailedMessageHoldsUpItsMessageGroupOnlyUntilItExpires) {
@@ -170,7 +170,7 @@ TEST_F(ConsumeSessionTest, ANewLeaderDeliversAgainWhatNoStreamKeeps) {
   EXPECT_EQ(Settle(stream, batch, "action: KEEP ranges {count: 1}"), v2pb::OK);
   world.Pass(300);
 
-  EXPECT_EQ(Seen(stream), "b2|");
+  EXPECT_EQ(Seen(stream), "b1|") << "the other message may have caused a crash";
   EXPECT_EQ(Settle(stream, batch, "ranges {count: 1}"), v2pb::OK);
 }
 
@@ -303,6 +303,7 @@ TEST_F(ConsumeSessionTest, AMessageThatKillsItsConsumerBecomesADeadLetterAlone) 
 
 TEST_F(ConsumeSessionTest, AQuotaSlowsTheStreamDownWithoutEndingIt) {
   world.options.client_quota.messages = 10;
+  world.definitions.groups["g"] = {.name = "g", .version = 50, .max_per_member = 100};
   Store(std::vector<std::string>(60, "a"));
 
   const TestConsumer& stream = Open("window: 64 max_messages: 5");

@@ -280,6 +280,21 @@ TEST(ShardSearchTest, AKillWithoutACauseCostsNoRoundAndASecondOneFew) {
   }
 }
 
+TEST(ShardSearchTest, AGoodbyeUsesUpNoAttempt) {
+  const common::LogCapture quiet;
+  ShardWorld world(sim::TestSeed());
+  world.Start();
+  ASSERT_TRUE(world.Send("t", {"never begun"}).ok());
+
+  for (const char* const client : {"first", "second", "third"}) {
+    const auto got = world.Receive("t", "g", {.client = {.client_id = client}, .auto_renew = true});
+    ASSERT_TRUE(got.ok());
+    EXPECT_EQ(got->front().attempt, 1);
+    world.shard->ClientTerminated({.client_id = client}, "g");
+    world.scheduler.RunFor(absl::Seconds(2));
+  }
+}
+
 // After two crashes, a hundred jobs go out in rounds of eight.
 class ShardRoundsTest : public testing::Test {
  protected:
