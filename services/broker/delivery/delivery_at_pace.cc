@@ -10,20 +10,7 @@
 namespace fulmar::broker {
 namespace {
 
-// The official clients work through an answer of an ordered group with one of their 20 listeners.
-constexpr int64_t kAnswersInOrder = 20;
-
 bool FetchesAhead(const ReceiveCommand& command) { return command.auto_renew || command.reports_failures; }
-
-// Returns the size of an answer that leaves enough of the allowance for the other listeners.
-int64_t LargestAnswer(const Subscription& subscription, const ReceiveCommand& command, int64_t allowance) {
-  const int64_t share = allowance / kAnswersInOrder;
-  if (share >= command.max_messages || !subscription.ordered() || !command.auto_renew || command.stream != 0)
-    return command.max_messages;
-  int64_t lag = 0;
-  for (const auto& queue : subscription.queues()) lag += queue->progress.Lag(queue->queue.counters.next);
-  return lag > allowance ? std::max<int64_t>(1, share) : command.max_messages;
-}
 
 }  // namespace
 
@@ -44,9 +31,8 @@ int64_t Delivery::RoomOfMember(Subscription& subscription, const WaitingReceive&
     reading += std::ssize(other->taken);
     return false;
   });
-  const int64_t now_ms = context_.NowMs();
-  const int64_t asked = LargestAnswer(subscription, command, fixed > 0 ? fixed : member.pace.Allowance(now_ms));
-  const int64_t room = fixed > 0 ? fixed - member.pace.held() : member.pace.Room(asked + reading, now_ms);
+  const int64_t asked = command.max_messages;
+  const int64_t room = fixed > 0 ? fixed - member.pace.held() : member.pace.Room(asked + reading, context_.NowMs());
   return std::clamp<int64_t>(room - reading, 0, asked);
 }
 

@@ -137,6 +137,11 @@ TEST_F(LastMessageTest, NoCrashUndoesTheOutcomeOfALongWork) {
 }
 
 TEST_F(LastMessageTest, AMessageThatOnlyWaitsInTheBufferOfAFastConsumerIsAcknowledgedWithoutAWrite) {
+  index::GroupDefinition group = world.definitions.groups["g"];
+  group.max_per_member = 100;
+  world.definitions.SetVersion(1000);
+  world.definitions.UpdateGroup(group, [](const auto&) {});
+  world.scheduler.RunUntilIdle();
   const std::string fast = Get("a-1");
   std::vector<std::string> buffered;
   for (int i = 0; i < 40; ++i) {

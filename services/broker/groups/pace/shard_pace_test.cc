@@ -33,7 +33,7 @@ class ShardPaceTest : public testing::Test, protected ShardWorld {
     int busy = 0, finished = 0;
   };
 
-  ShardPaceTest() : ShardWorld(sim::TestSeed()) { definitions.groups["g"] = {.name = "g", .version = 50}; }
+  ShardPaceTest() : ShardWorld(sim::TestSeed()) { definitions.groups["g"] = {.name = "g"}; }
 
   static std::vector<std::string> Jobs(int count) {
     std::vector<std::string> bodies(count);
@@ -235,15 +235,12 @@ TEST_F(ShardPaceTest, ANewLeaderStartsEachMemberAfresh) {
   EXPECT_THAT(Hoard(PushOf("a")), IsEmpty());
 }
 
-TEST_F(ShardPaceTest, AnOrderedBacklogComesInAnswersForAllListeners) {
+TEST_F(ShardPaceTest, AnOrderedGroupIsLimitedToo) {
   definitions.groups["g"].order = index::DeliveryOrder::kFifo;
   Start();
   ASSERT_TRUE(Ask<std::vector<SendOutcome>>([this](auto done) { shard->Send(MakeFifo("t", Jobs(100)), done); }).ok());
 
-  int answers = 0;
-  while (Receive("t", "g", PushOf("a")).ok()) ++answers;
-
-  EXPECT_EQ(answers, 32);
+  EXPECT_THAT(Hoard(PushOf("a")), SizeIs(32));
 }
 
 }  // namespace
