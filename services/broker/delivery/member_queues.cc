@@ -561,8 +561,7 @@ bool MemberQueues::HasOnlyBroadcasters(const std::string& group) const {
 }
 
 void MemberQueues::DescribeBacklogInOrder(const Topic& topic, TopicState& state) {
-  consumers_.ForEachOfTopic(topic.definition.topic_id, [&](const Subscription& reader) {
-    if (!CountsInBacklog(reader)) return;
+  const auto is_in_order = [&](const Subscription& reader) {
     const std::string& group = reader.group_name();
     const auto is_locked = [&](const Queue* queue) { return locks_.UntilMs(group, queue->id) > context_.NowMs(); };
     // A listener that is stopped or has only just started holds no lock.
@@ -570,10 +569,13 @@ void MemberQueues::DescribeBacklogInOrder(const Topic& topic, TopicState& state)
                               ? members_.Has(group) || clients_.MembersOf(group).empty()
                               : members_.Has(group) && std::ranges::any_of(topic.queues, is_locked);
     const bool keeps_keys = reader.ordered() && !index::HasMessageGroups(topic.definition.type);
-    if (!may_lock && !keeps_keys && reader.group->definition.order != index::DeliveryOrder::kFifo) return;
+    return may_lock || keeps_keys || reader.group->definition.order == index::DeliveryOrder::kFifo;
+  };
+  consumers_.ForEachOfTopic(topic.definition.topic_id, is_in_order, [&](const Subscription& reader) {
+    if (!CountsInBacklog(reader)) return;
     const int64_t backlog = UnconsumedOf(reader);
     if (backlog <= state.backlog_in_order) return;
-    state.behind_in_order = group;
+    state.behind_in_order = reader.group_name();
     state.backlog_in_order = backlog;
   });
 }

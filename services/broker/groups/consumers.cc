@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/base/name_changes.h"
 #include "services/broker/api/audits.h"
+#include "services/broker/base/paced_slices.h"
 #include "services/broker/base/slices.h"
 #include "services/broker/groups/backlog.h"
 #include "services/broker/groups/starts/broadcast_starts.h"
@@ -156,7 +157,7 @@ void Consumers::AdoptWaiting(const std::string& only) {
   const bool is_under_way = !without_queues_.empty();
   GivePlaces(ids, Queues::kLater);
   if (is_under_way || without_queues_.empty()) return;
-  Slices::Run(context_, life_.watch(), common::Work::kGroups, [this] {
+  RunAtPaceOfLog(context_, life_.watch(), common::Work::kGroups, [this] {
     for (const common::SliceBudget budget; !without_queues_.empty() && !budget.spent();) {
       const uint64_t id = *without_queues_.begin();
       if (Find(id) == nullptr) without_queues_.erase(id);  // Its topic was deleted again.
@@ -603,9 +604,14 @@ void Consumers::AddOut(Subscription& subscription, int64_t more) {
 }
 
 void Consumers::ForEachInSlices(absl::AnyInvocable<void(Subscription&)> visit, absl::AnyInvocable<void() &&> done) {
-  Slices::Walk(
-      context_, life_.watch(), common::Work::kGroups, by_id_,
-      [this, visit = std::move(visit)](uint64_t, Subscription* subscription) mutable { Visit(*subscription, visit); }, std::move(done));
+  auto slice = [this, visit = std::move(visit), done = std::move(done), walk = common::MapWalk<uint64_t>()]() mutable {
+    if (!walk.Next(by_id_, [&](uint64_t, Subscription* subscription) { Visit(*subscription, visit); })) return false;
+    std::move(done)();
+    return true;
+  };
+  // A place that gets its queues on the way may have to log them under its group's new name.
+  if (!without_queues_.empty()) return RunAtPaceOfLog(context_, life_.watch(), common::Work::kGroups, std::move(slice));
+  Slices::Run(context_, life_.watch(), common::Work::kGroups, std::move(slice));
 }
 
 void Consumers::ForEachInSlices(std::vector<uint64_t> ids, absl::AnyInvocable<void(Subscription&)> visit) {
@@ -707,6 +713,7 @@ void Consumers::Clear() {
   with_waiting_.erase(std::next(with_waiting_.begin()), with_waiting_.end());
   topic_changes_.Clear();
   out_ = waiting_bytes_ = 0;
+  entry_pages_.Clear();
   unread_ = {};
   arrivals_.clear();
   instances_.Clear();
@@ -720,6 +727,9 @@ absl::StatusOr<const index::QueueEntry*> Consumers::Entry(SubscribedQueue& queue
     const OrderedQueue* const order = queue.progress.in_lines();
     if (order == nullptr || order->waiting() == 0 || !queue.read_ahead.Reaches(order->cursor())) queue.read_ahead.Free();
     return recent;
+  }
+  if (queue.subscription.turns() != nullptr) {
+    if (const index::QueueEntry* const paged = entry_pages_.Find(context_.state, queue.subscription.id, queue.queue, offset)) return paged;
   }
   absl::StatusOr<const index::QueueEntry*> entry =
       queue.read_ahead.Read(context_.state, queue.queue, offset, queue.subscription.channels() != nullptr ? ReadAhead::Far::kNot : ReadAhead::Far::kAsUsed);

@@ -200,7 +200,14 @@ class Consumers {
   }
   template <class F>
   void ForEachOfTopic(uint32_t topic_id, F f) {
-    for (auto it = of_topic_.lower_bound({topic_id, FirstIdOfTopic(topic_id)}); it != of_topic_.end() && it->first.first == topic_id; ++it) Visit(*it->second, f);
+    ForEachOfTopic(topic_id, [](const Subscription&) { return true; }, f);
+  }
+  // Only for those that `matters` picks, which sees them as Peek() does.
+  template <class F>
+  void ForEachOfTopic(uint32_t topic_id, absl::FunctionRef<bool(const Subscription&)> matters, F f) {
+    for (auto it = of_topic_.lower_bound({topic_id, FirstIdOfTopic(topic_id)}); it != of_topic_.end() && it->first.first == topic_id; ++it) {
+      if (matters(*it->second)) Visit(*it->second, f);
+    }
   }
   // It passes over the places of broadcast clients that still lack their queues, because no client has used these since they came back.
   template <class F>
@@ -350,6 +357,7 @@ class Consumers {
   absl::btree_set<uint64_t> with_out_;
   int64_t out_ = 0;
   int64_t waiting_bytes_ = 0;
+  EntryPages entry_pages_;
   absl::btree_map<std::pair<uint32_t, uint64_t>, Subscription*> of_topic_;
   DeletedTopics deleted_topics_;  // whose subscriptions are not all dropped yet
   // Its first element belongs to no topic. It keeps the table's memory while receives come and go.

@@ -44,9 +44,11 @@ void Consumers::Unlist(Subscription& subscription, Ended& ended) {
 }
 
 void Consumers::FreeDropped() {
-  size_t queues = 0;
-  for (const auto& subscription : dropped_) queues += subscription->queues().size();
-  if (std::cmp_less(queues, common::kVisitsPerSlice)) return dropped_.clear();
+  int64_t elements = 0;
+  for (const auto& subscription : dropped_) {
+    for (const auto& queue : subscription->queues()) elements += 1 + queue->progress.flights();
+  }
+  if (elements < common::kVisitsPerSlice) return dropped_.clear();
   context_.env.reader.Post([gone = std::exchange(dropped_, {})] {});
 }
 

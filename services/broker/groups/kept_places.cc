@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "services/broker/base/slices.h"
+#include "services/broker/base/paced_slices.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/groups/progress_match.h"
 #include "services/broker/groups/restored_flights.h"
@@ -108,7 +108,8 @@ Consumers::Ended Consumers::RenameGroup(const std::string& from, const Group& gr
     }
   }
   LeavePlaces(from, group, ended);
-  Slices::Run(context_, life_.watch(), common::Work::kGroups, [this, ids = std::move(ids)]() mutable {
+  if (ids.empty()) return ended;
+  auto revise = [this, ids = std::move(ids)]() mutable {
     Ended renamed;
     for (const common::SliceBudget budget; !ids.empty() && !budget.spent(); ids.pop_back()) {
       common::CountVisits(1);
@@ -118,6 +119,9 @@ Consumers::Ended Consumers::RenameGroup(const std::string& from, const Group& gr
     }
     on_ended_(std::move(renamed));
     return ids.empty();
+  };
+  life_.Post([this, revise = std::move(revise)]() mutable {  // This step begins several other walks.
+    RunAtPaceOfLog(context_, life_.watch(), common::Work::kGroups, std::move(revise));
   });
   return ended;
 }
@@ -171,7 +175,7 @@ void Consumers::LeavePlaces(const std::string& name, const Group& group, Ended& 
   groups_.erase(name);
   FreeDropped();
   if (is_under_way || left_places_.empty()) return;
-  Slices::Run(context_, life_.watch(), common::Work::kGroups, [this] {
+  RunAtPaceOfLog(context_, life_.watch(), common::Work::kGroups, [this] {
     Ended kept;
     for (const common::SliceBudget slice; !left_places_.empty() && !slice.spent(); left_places_.pop_front()) {
       if (left_places_.front().place != nullptr) KeepLeftPlace(std::move(left_places_.front()), kept);

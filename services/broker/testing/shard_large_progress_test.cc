@@ -370,6 +370,22 @@ TEST_P(WideGroupTest, ItComesBackInBoundedStepsAndItsProgressIsInTheLogAgain) {
   ExpectAllProgress();
 }
 
+TEST_P(WideGroupTest, ASendDoesNotWaitBehindAllItsProgressWhenItComesBack) {
+  ASSERT_TRUE(world.Send("plain", {"first"}).ok());
+  DeleteAndBeginToBringBack();
+  const auto rows_in_log = [this] {
+    return std::ranges::count_if(world.kv->Contents(), [](const auto& row) { return row.first.starts_with("pg"); });
+  };
+  world.StallDisk(absl::Milliseconds(100));
+  world.scheduler.RunFor(absl::Milliseconds(50));
+  std::optional<int64_t> ahead;
+
+  world.shard->Send(ShardWorld::MakeSend("plain", {"x"}, ""), [&](const auto&) { ahead = rows_in_log(); });
+
+  world.scheduler.RunFor(absl::Seconds(2));
+  EXPECT_LT(ahead.value(), rows_in_log() * 3 / 4);
+}
+
 TEST_P(WideGroupTest, ItsTopicComesBackInBoundedSteps) {
   const index::TopicDefinition topic = world.definitions.topics.at("t");
   const index::TopicDefinition hidden = index::SetAside(topic, world.clock.Now());
@@ -379,6 +395,7 @@ TEST_P(WideGroupTest, ItsTopicComesBackInBoundedSteps) {
   ASSERT_TRUE(world.Group("g").value().queues.empty());
 
   world.definitions.UpdateTopic(index::Named(topic, "t"), [](const auto&) {});
+  world.shard->DescribeTopic("t", [](const auto& state) { EXPECT_TRUE(state.ok()) << state.status(); });
 
   EXPECT_LE(MostVisitsWithin(absl::Seconds(3)), kMostVisitsInStep);
   ExpectAllProgress();
