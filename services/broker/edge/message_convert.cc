@@ -10,6 +10,7 @@
 #include "services/common/base/prefetch.h"
 #include "services/common/base/status.h"
 #include "services/common/encoding/wire_builder.h"
+#include "services/common/threads/long_work.h"
 
 namespace fulmar::broker {
 namespace {
@@ -223,6 +224,7 @@ absl::StatusOr<SendCommand> ToSendCommand(const wire::SendRequest& request, cons
     if (command.type == kLite) FULMAR_RETURN_IF_ERROR(index::CheckChannelName(message.lite_topic.value_or(""sv)));
   }
 
+  common::CountVisits(request.messages.size());  // So other connections get their turn between large batches.
   command.messages = ToNewMessages(request, command.type, now, source.bytes);
   if (!source.digests_later || std::any_of(request.messages.begin(), request.messages.end(), BringsDigest))
     FULMAR_RETURN_IF_ERROR(DigestAndCheck(request, digester, command.messages));

@@ -13,6 +13,8 @@ constexpr uint64_t kWorkOfPlain = 1, kWorkInGroup = 3, kWorkOfHeld = 8;
 constexpr uint64_t kWorkOfKeyInRun = 3, kWorkOfSingleKey = 12;  // in addition (state/dedup/dedup_index.h)
 // The topics that have costly messages in the log's queue share so much work. Other topics' sends wait for it.
 constexpr uint64_t kWorkInLog = 32'768, kSmallestShare = 512;
+// Smaller sends of plain messages go straight to the log, because a turn would add much to their cost.
+constexpr size_t kPlainTakeTurnsFrom = 256;
 constexpr uint64_t kMostWorkAhead = 1'000'000;
 
 }  // namespace
@@ -62,7 +64,8 @@ void SendTurns::Enter(Topic& topic, SendCommand&& command, Answer done) {
 
 void SendTurns::Admit(Topic& topic, SendCommand&& command, Answer done) {
   const uint64_t of_message = WorkOfMessage(topic, command);
-  if (of_message == kWorkOfPlain) return resume_(topic, std::move(command), std::move(done));
+  if (of_message == kWorkOfPlain && command.messages.size() < kPlainTakeTurnsFrom)
+    return resume_(topic, std::move(command), std::move(done));
   const uint32_t topic_id = topic.definition.topic_id;
   const uint64_t work = command.messages.size() * of_message;
   lines_[topic_id].admitted_work += work;

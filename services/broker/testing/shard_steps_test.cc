@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
 #include "services/broker/state/dedup/dedup_runs.h"
+#include "services/broker/state/held_messages.h"
 #include "services/broker/testing/shard_cleaning_testing.h"
 #include "services/broker/testing/shard_held_testing.h"
 #include "services/index/rows/step_work_testing.h"
@@ -1064,6 +1065,18 @@ TEST_F(FloodTest, ASendToAnotherTopicPassesItAndItKeepsItsOrder) {
   }
 }
 
+TEST_F(FloodTest, ASendToAnotherTopicAlsoPassesLargeBatchesOfPlainMessages) {
+  Topic("other", index::TopicType::kNormal);
+  world.options.log.max_pending_bytes = 1 << 30;
+  world.Start();
+  for (int i = 0; i < 3; ++i) Flood("once");
+
+  ASSERT_TRUE(world.Send("other", {"x"}).ok());
+
+  EXPECT_LE(stored_.size(), size_t{kSends});
+  EXPECT_TRUE(world.scheduler.RunUntil([this] { return stored_.size() == 3 * kSends; }, absl::Minutes(1)));
+}
+
 TEST_F(FloodTest, ASendThatWouldWaitLongIsRefusedAtOnceHoweverFewBytesWait) {
   world.options.log.max_pending_bytes = 1 << 30;
   world.Start();
@@ -1296,9 +1309,7 @@ TEST_F(FollowerStepsTest, AWaitingReceiveGetsNothingThatTheNextLeaderWouldNotKno
 TEST_F(FollowerStepsTest, ANewLeaderDoesNotCountTheMessagesBehindBlockedMessageGroups) {
   Store("ordered", kStored);
   const ReceiveCommand heads{.max_messages = 32, .auto_renew = true};
-  size_t out = 0;
-  while (out < 10) out += world.Receive("ordered", "g", heads).value().size();
-  ASSERT_EQ(out, 10u);
+  ASSERT_EQ(world.Receive("ordered", "g", heads).value().size(), 10u);
   ReceiveCommand passes = heads;
   passes.wait = absl::Seconds(1);
   ASSERT_FALSE(world.Receive("ordered", "g", passes).ok());

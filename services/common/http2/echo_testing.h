@@ -8,6 +8,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/synchronization/mutex.h"
 #include "services/common/http2/http2_stream.h"
+#include "services/common/threads/long_work.h"
 
 // A server for tests of both ends.
 namespace fulmar::common {
@@ -45,7 +46,10 @@ class EchoStream final : public Http2Stream {
     Consumed(bytes.size());
     if (path_ == "/early") Echo();
   }
-  void OnDataEnd() override { Echo(); }
+  void OnDataEnd() override {
+    if (path_ == "/costly") CountVisits(kVisitsPerSlice);
+    Echo();
+  }
   void OnBodySent() override {
     if (path_ == "/endless") SendBody(">", {.head = std::string(20'000, 'x'), .body = {}});
   }

@@ -11,6 +11,7 @@
 #include "services/common/http2/http2_server.h"
 #include "services/common/http2/nv.h"
 #include "services/common/system/system_random.h"
+#include "services/common/threads/long_work.h"
 
 // When streams are told what. nghttp2 calls back while it reads (mem_recv) and while it says what is to be sent (mem_send). What comes from a
 // client is passed on inside the first: asking for something to be sent is allowed there. That a body has left, or that a stream has ended, is
@@ -223,7 +224,8 @@ void Http2Connection::OnReady(uint32_t events) {
 }
 
 void Http2Connection::Read() {
-  for (int i = 0; i < kReadsInARow; ++i) {
+  const SliceBudget budget;
+  for (int i = 0; i < kReadsInARow && !budget.spent(); ++i) {
     if (!ReadOnce()) return;
   }
 }
@@ -232,6 +234,7 @@ bool Http2Connection::ReadOnce() {
   const std::span<char> buffer(server_.buffer_.get(), read_size_.next());
   size_t wanted = buffer.size();
   ssize_t size = 0;
+  const int64_t visits = Visits();
   // The end of a long message is placed however short it is, since it would otherwise be taken for a short message.
   if (Room room = socket_->is_tls() ? Room() : RoomForData(); room.size >= (expects_long_ ? 1 : PlacedRead::kLeastRoomBytes)) {
     PlacedRead read(std::move(room), data_left_, most_data_, buffer);
@@ -247,6 +250,8 @@ bool Http2Connection::ReadOnce() {
   }
   if (size < 0) Close();
   if (closed_) return false;
+  // Each message of a batch costs about as much as a tiny request.
+  for (int64_t visit = visits; visit < Visits(); ++visit) read_size_.CountRequest();
   if (size > 0) read_size_.Adapt(static_cast<size_t>(size));
   unread_ = size > 0 && socket_->HasMore();
   return unread_ || static_cast<size_t>(size) == wanted;

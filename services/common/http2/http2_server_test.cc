@@ -138,6 +138,28 @@ TEST_F(Http2ServerTest, APileOfTinyRequestsTakesSeveralTurns) {
   EXPECT_EQ(client->Answer(2 * kRequests + 1).data, ">last");
 }
 
+TEST_F(Http2ServerTest, AConnectionWithCostlyRequestsLetsOthersHaveTheirTurnSooner) {
+  constexpr uint32_t kRequests = 12;
+  Begin();
+  std::string pile = RawClient::Hello();
+  for (uint32_t i = 0; i < kRequests; ++i) pile += Request(2 * i + 1, std::string(5000, 'x'), "/costly");
+  std::optional<RawClient> client;
+  uint32_t after_one_turn = 0;
+  absl::Notification counted;
+
+  loop_.Post([&] {
+    client.emplace(Connect(), pile);
+    loop_.Post([&] {
+      after_one_turn = accepted_;
+      counted.Notify();
+    });
+  });
+  counted.WaitForNotification();
+
+  EXPECT_LE(after_one_turn, 4U);  // The smallest read has so many.
+  EXPECT_EQ(client->Answer(1).data.size(), 5001U);
+}
+
 TEST_F(Http2ServerTest, ALargeBodyGoesThroughSmallWindows) {
   Begin();
   RawClient client(Connect(), RawClient::Hello({{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 1000}}));
