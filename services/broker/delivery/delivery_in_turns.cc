@@ -1,4 +1,5 @@
 // What a receive of a fair group takes. KeyTurns says which key is next; here is how far the group looks ahead.
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -16,6 +17,9 @@ namespace {
 constexpr int64_t kMostKeysInTurn = 4096;
 // The same while the shard is short of memory for waiting work (groups/waiting_work.h).
 constexpr int64_t kFewKeysInTurn = 16;
+// If there are more keys than that, a further one could only wait after the quiet ones. So the group then keeps few of
+// these, whose lines are cheaper to serve and to save. After so many turns, it looks whether the crowd has ended.
+constexpr int64_t kQuietKeysInCrowd = 256, kTurnsOfCrowd = 32 * kMostKeysInTurn;
 
 }  // namespace
 
@@ -72,7 +76,9 @@ Delivery::Pass Delivery::FillFairly(Subscription& subscription, WaitingReceive& 
 
 bool Delivery::LookForKeys(Subscription& subscription, int32_t& budget) {
   const bool has_memory = consumers_.waiting_bytes() < context_.options.waiting_work_bytes / 2;
-  const int64_t most_keys = has_memory ? kMostKeysInTurn : kFewKeysInTurn;
+  KeyTurns& turns = *subscription.turns();
+  int64_t most_keys = has_memory ? kMostKeysInTurn : kFewKeysInTurn;
+  if (turns.is_crowded()) most_keys = std::min(most_keys, turns.in_round() + kQuietKeysInCrowd);
   const size_t queues = subscription.queues().size(), first = subscription.waiting.NextFirstQueue(queues);
   bool has_more_keys = false;
   for (size_t i = 0; i < queues && budget > 0; ++i) {
@@ -88,6 +94,8 @@ bool Delivery::LookForKeys(Subscription& subscription, int32_t& budget) {
     // Lines alone need not be saved, since the next leader finds them again. Gaps that have ended must be.
     progress.Lag(counters.next) == lag ? consumers_.CountOut(queue) : changes_.Changed(queue);
   }
+  if (!has_more_keys && budget > 0) turns.SetCrowdedFor(0);
+  if (has_more_keys && turns.size() >= kMostKeysInTurn && !turns.is_crowded()) turns.SetCrowdedFor(kTurnsOfCrowd);
   return has_more_keys;
 }
 

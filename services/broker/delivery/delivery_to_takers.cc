@@ -42,9 +42,11 @@ void Delivery::TakeLeft(Subscription& subscription, WaitingReceive& receive, int
     Taken taken = Taken::kDone;
     const bool waits = queue.progress.IsWaiting(place.second, hold);
     const KeyTurns* const turns = subscription.turns().get();
-    if (waits && turns != nullptr && turns->IsAtLimit(queue.progress.Find(place.second)->key)) {
+    const bool is_at_limit = waits && turns != nullptr && turns->IsAtLimit(queue.progress.Find(place.second)->key);
+    // An earlier message of its message group may have become open again since it was left.
+    if (is_at_limit || (waits && !queue.progress.IsNext(place.second))) {
       --budget;
-      queue.progress.EndWait(place.second, context_.NowMs());  // It comes again in a turn of its key.
+      queue.progress.EndWait(place.second, context_.NowMs());  // It comes again when it has its turn.
       changes_.Changed(queue);
     } else if (waits) {
       taken = Take(queue, place.second, receive, bytes, budget);

@@ -2,6 +2,7 @@
 #define FULMAR_BROKER_GROUPS_READ_AHEAD_H_
 
 #include <cstdint>
+#include <memory>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -32,6 +33,26 @@ class ReadAhead {
 
   std::vector<index::QueueEntry> window_;
   uint64_t edits_ = 0;  // Queue::edits when they were read
+};
+
+// The index entries that the fair groups of a shard have read ahead. Keys that take turns are at different places of their
+// queue, so one window would not do. A page goes when its messages have been taken, or when all take 16 MiB.
+class EntryPages {
+ public:
+  EntryPages();
+  ~EntryPages();
+  EntryPages(const EntryPages&) = delete;
+  EntryPages& operator=(const EntryPages&) = delete;
+  EntryPages(EntryPages&&) = delete;
+  EntryPages& operator=(EntryPages&&) = delete;
+
+  // `reader` is the id of a subscription. The entry is good until the next call. Null: it is missing or unreadable.
+  const index::QueueEntry* Find(ShardState& state, uint64_t reader, const Queue& queue, int64_t offset);
+  void Clear();
+
+ private:
+  struct Table;
+  std::unique_ptr<Table> table_;  // null until it is used
 };
 
 }  // namespace fulmar::broker

@@ -156,7 +156,7 @@ TEST_F(FairQueueTest, RetriesTakeTheTurnsOfTheirKey) {
   queue_->OnTime(kHourMs, [](int64_t, Flight&) { return std::nullopt; });
   Send(kQuiet);
 
-  EXPECT_THAT(Finish(3), ElementsAre(0, 100, 1));
+  EXPECT_THAT(Finish(3), ElementsAre(100, 0, 1));
 }
 
 TEST_F(FairQueueTest, WhatCompactionRemovesFromALineIsCountedAndNothingElseIsLost) {

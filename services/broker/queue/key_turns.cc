@@ -42,6 +42,7 @@ std::optional<KeyTurns::Turn> KeyTurns::Next(int32_t& budget) {
 void KeyTurns::EndTurn() {
   const uint64_t id = WhoseTurn().front();
   WhoseTurn().pop_front();
+  if (is_crowded()) --crowded_turns_;
   quiet_in_a_row_ = is_turn_of_quiet_ && !round_.empty() ? quiet_in_a_row_ + 1 : 0;
   Key& key = keys_.find(id)->second;
   if (++key.taken_from_first % kTakenFromOneQueue == 0) std::ranges::rotate(key.queues, key.queues.begin() + 1);

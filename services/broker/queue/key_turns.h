@@ -50,6 +50,10 @@ class KeyTurns {
   // Counts the keys that wait for a turn. Those at their limit, and those that only wait for retries, are not among
   // them.
   int64_t size() const { return std::ssize(quiet_) + std::ssize(round_); }
+  int64_t in_round() const { return std::ssize(round_); }
+  // Delivery remembers here, for so many turns, that it has met more keys than can take turns.
+  void SetCrowdedFor(int64_t turns) { crowded_turns_ = turns; }
+  bool is_crowded() const { return crowded_turns_ > 0; }
   bool IsAtLimit(uint64_t key) const;
   // Returns whether messages wait, and the limit holds back all of them.
   bool AreAllAtLimit() const { return size() == 0 && !at_limit_.empty(); }
@@ -88,7 +92,7 @@ class KeyTurns {
   std::deque<uint64_t> quiet_, round_;
   absl::btree_set<uint64_t> at_limit_;
   std::vector<Member> members_;  // by the number of the queue
-  int64_t limit_ = 0;
+  int64_t limit_ = 0, crowded_turns_ = 0;
   int quiet_in_a_row_ = 0;
   bool is_turn_of_quiet_ = false;  // as of the last Next()
 };
