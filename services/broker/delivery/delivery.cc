@@ -390,10 +390,10 @@ bool Delivery::IsFull(const WaitingReceive& receive, uint64_t bytes) const {
 Delivery::Pass Delivery::Fill(Subscription& subscription, WaitingReceive& receive, int64_t room, int32_t& budget) {
   receive.pass_wall_ms = absl::ToUnixMillis(context_.env.clock.Now());
   if (!subscription.suspects.GetsNewMessages(receive.client)) room = 0;
+  if (subscription.turns() != nullptr) return FillFairly(subscription, receive, room, budget);
   if (const Pass retries = FillWithRetries(subscription, receive, budget); retries != Pass::kNothing) return retries;
   if (subscription.topic->definition.type == index::TopicType::kPriority) return FillByPriority(subscription, receive, room, budget);
   if (subscription.ordered()) return FillInOrder(subscription, receive, room, budget);
-  if (subscription.turns() != nullptr) return FillFairly(subscription, receive, room, budget);
   const size_t queues = subscription.queues().size();
   if (queues == 0) return Pass::kNothing;
   uint64_t bytes = 0;

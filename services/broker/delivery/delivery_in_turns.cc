@@ -3,9 +3,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/delivery/delivery.h"
+#include "services/broker/delivery/retry_finder.h"
 #include "services/broker/queue/fair_queue.h"
 #include "services/broker/queue/key_turns.h"
 #include "services/common/base/errors.h"
@@ -20,6 +23,43 @@ constexpr int64_t kFewKeysInTurn = 16;
 // If there are more keys than that, a further one could only wait after the quiet ones. So the group then keeps few of
 // these, whose lines are cheaper to serve and to save. After so many turns, it looks whether the crowd has ended.
 constexpr int64_t kQuietKeysInCrowd = 256, kTurnsOfCrowd = 32 * kMostKeysInTurn;
+
+struct LettersAtWork {
+  std::vector<uint64_t> keys;
+  bool has_unread = false;  // The search has yet to say whose some of them are, as after a change of leader.
+};
+
+LettersAtWork LettersAtWorkIn(const Subscription& retries, const RetryFinder::Search& search) {
+  LettersAtWork letters;
+  for (const auto& queue : retries.queues()) {
+    if (queue->progress.busy() == 0) continue;
+    queue->progress.ForEachFlight([&](int64_t offset, const Flight& flight) {
+      if (!KeyTurns::IsAtWork(flight)) return;
+      if (const auto found = search.open.find(RetryFinder::Place(queue->number, offset)); found != search.open.end()) {
+        letters.keys.push_back(found->second.message_group);
+      } else if (search.pending_reads > 0 || offset >= search.next[static_cast<size_t>(queue->number)]) {
+        letters.has_unread = true;
+      }
+    });
+  }
+  return letters;
+}
+
+// Letters are what comes through the retry topic, such as dead letters that were sent again. Each pass counts them anew
+// from their flights, so no way in which one ends can leave a count behind. False: the count needs more budget, or
+// reads whose end wakes the reader.
+bool CountLetters(RetryFinder& finder, const Subscription& reader, const Subscription* retries, int32_t& budget) {
+  LettersAtWork letters;
+  if (retries != nullptr && reader.group->definition.max_per_key > 0) {
+    RetryFinder::Search& search = finder.SearchOf(reader, *retries);
+    for (letters = LettersAtWorkIn(*retries, search); letters.has_unread; letters = LettersAtWorkIn(*retries, search)) {
+      if (search.pending_reads > 0 || budget <= 0) return false;
+      if (!finder.ReadOn(search, budget)) break;
+    }
+  }
+  reader.turns()->RecountLetters(std::move(letters.keys));
+  return true;
+}
 
 }  // namespace
 
@@ -37,9 +77,18 @@ absl::Status Delivery::CheckFairness(const Group& group, const Topic& topic) {
 // would work through its beginning, while a quiet key waits at its end.
 Delivery::Pass Delivery::FillFairly(Subscription& subscription, WaitingReceive& receive, int64_t room,
                                     int32_t& budget) {
-  if (subscription.queues().empty()) return Pass::kNothing;
   KeyTurns& turns = *subscription.turns();
   turns.SetLimit(subscription.group->definition.max_per_key);
+  const Subscription* const retries = RetriesFor(subscription);
+  const bool has_letters = retries != nullptr && HasOpenRetries(context_, consumers_, *subscription.group);
+  if (!CountLetters(retry_finder_, subscription, retries, budget))
+    return budget <= 0 ? Pass::kOutOfBudget : Pass::kNothing;
+  const bool are_letters_first = turns.are_letters_next();
+  if (const Pass pass = are_letters_first ? FillWithRetries(subscription, receive, budget) : Pass::kNothing;
+      pass != Pass::kNothing) {
+    turns.SetLettersNext(false);
+    return pass;
+  }
   for (const auto& queue : subscription.queues()) {
     queue->loan.IsLent(context_) ? turns.SetAside(queue->number) : turns.Resume(queue->number);
   }
@@ -70,11 +119,16 @@ Delivery::Pass Delivery::FillFairly(Subscription& subscription, WaitingReceive& 
       while (due && goes_on() && take(queue, *due)) due = queue.progress.NextReady();
     }
   }
-  if (!receive.taken.empty()) return Pass::kTook;
-  return budget <= 0 ? Pass::kOutOfBudget : Pass::kNothing;
+  if (!receive.taken.empty()) {
+    turns.SetLettersNext(has_letters);
+    return Pass::kTook;
+  }
+  if (budget <= 0) return Pass::kOutOfBudget;
+  return are_letters_first ? Pass::kNothing : FillWithRetries(subscription, receive, budget);
 }
 
 bool Delivery::LookForKeys(Subscription& subscription, int32_t& budget) {
+  if (subscription.queues().empty()) return false;
   const bool has_memory = consumers_.waiting_bytes() < context_.options.waiting_work_bytes / 2;
   KeyTurns& turns = *subscription.turns();
   int64_t most_keys = has_memory ? kMostKeysInTurn : kFewKeysInTurn;

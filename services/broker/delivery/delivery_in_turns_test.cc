@@ -14,6 +14,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/broker/api/inspector.h"
+#include "services/broker/state/message_retries.h"
 #include "services/broker/testing/shard_world.h"
 #include "services/common/monitoring/log.h"
 #include "services/common/sim/test_seed.h"
@@ -23,10 +24,12 @@ namespace {
 
 using index::DeliveryOrder;
 using testing::Contains;
+using testing::Each;
 using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::SizeIs;
+using testing::UnorderedElementsAre;
 
 constexpr int32_t kQueues = 4;
 
@@ -39,6 +42,10 @@ class FairDeliveryTest : public testing::Test, public ShardWorld {
     definitions.groups["g"] = {.name = "g", .order = DeliveryOrder::kFair};
   }
 
+  std::string PropertiesOf(const std::string& key) {
+    const std::string& name = definitions.topics["t"].fair_key;
+    return name.empty() ? "" : UserProperty(name, key);
+  }
   // A classic producer chooses the queue itself, so the messages of one key go to all queues in turn.
   void Put(const std::string& key, int count = 1, const std::string& tag = "") {
     while (count > 0) {
@@ -48,6 +55,8 @@ class FairDeliveryTest : public testing::Test, public ShardWorld {
       SendCommand command = MakeSend("t", bodies, tag);
       for (NewMessage& message : command.messages) {
         MessageView view = ParseMessageRecord(message.record).value();
+        const std::string user = PropertiesOf(key);
+        view.user = user;
         view.group_hash = message.group_hash = key.empty() ? 0 : MessageGroupHash(key);
         message.record = EncodeMessageRecord(view);
       }
@@ -256,6 +265,28 @@ TEST_F(FairDeliveryTest, ChangesOfOrderKeepWhatIsOutAndRepeatNothing) {
   EXPECT_TRUE(std::ranges::equal(finished, sent_));
 }
 
+TEST_F(FairDeliveryTest, ExpiredMessagesArePassedOverAndFreeTheLimit) {
+  definitions.topics["t"].message_ttl = absl::Minutes(1);
+  definitions.groups["g"].max_per_key = 1;
+  Start();
+  Put("a", 100);
+  ASSERT_THAT(Get(32), SizeIs(1));
+  scheduler.RunFor(absl::Minutes(2));
+
+  Put("a");
+
+  EXPECT_THAT(Drain("t", "g"), ElementsAre("a-100"));
+  EXPECT_EQ(counts.expired, 100);
+}
+
+TEST_F(FairDeliveryTest, ALiteTopicIsRefused) {
+  definitions.topics["l"] = {
+      .name = "l", .topic_id = 901, .version = 901, .type = index::TopicType::kLite, .queues = 1};
+  Start();
+
+  EXPECT_THAT(Receive("l", "g").status().message(), HasSubstr("delivered by channel"));
+}
+
 TEST_F(FairDeliveryTest, WaysOfReadingThatCannotTakeTurnsAreRefused) {
   definitions.topics["p"] = {
       .name = "p", .topic_id = 901, .version = 901, .type = index::TopicType::kPriority, .queues = 2};
@@ -267,6 +298,128 @@ TEST_F(FairDeliveryTest, WaysOfReadingThatCannotTakeTurnsAreRefused) {
 
   EXPECT_THAT(Ask<PullOutcome>(pull).status().message(), HasSubstr("takes turns between keys"));
   EXPECT_THAT(Receive("p", "g").status().message(), HasSubstr("delivered by priority"));
+}
+
+// The group's dead letters are sent again.
+class FairLettersTest : public FairDeliveryTest {
+ protected:
+  void StartWithLimit(uint32_t max_per_key) {
+    definitions.groups["g"].max_per_key = max_per_key;
+    definitions.groups["marks"] = {.name = "marks", .version = 49, .order = DeliveryOrder::kConcurrent};
+    definitions.topics["%DLQ%g"] = {
+        .name = "%DLQ%g", .topic_id = 52, .version = 52, .type = index::TopicType::kMixed, .queues = 1};
+    Start();
+    ASSERT_THAT(Next(), IsEmpty());  // This subscribes the group.
+  }
+  void RetryLetters(const std::string& key, int count) {
+    std::vector<std::string> bodies;
+    for (; count > 0; --count) bodies.push_back(absl::StrCat(key, "-letter", count));
+    SendCommand send = MakeFifo("%DLQ%g", bodies);
+    const std::string user = PropertiesOf(key);
+    for (NewMessage& message : send.messages) {
+      MessageView view = ParseMessageRecord(message.record).value();
+      view.user = user;
+      message.record = EncodeCopy(view, {.topic = "t"});
+    }
+    ASSERT_TRUE(Ask<std::vector<SendOutcome>>([&](auto done) { shard->Send(send, std::move(done)); }).ok());
+    RetryLettersCommand retry;
+    retry.letters = {.group = "g", .progress_group = "marks"};
+    retry.max_messages = 1000;
+    ASSERT_TRUE(Ask<RetriedLetters>([&](auto done) { shard->RetryDeadLetters(retry, std::move(done)); }).ok());
+    sent_.insert(bodies.begin(), bodies.end());
+  }
+  // Letters may have to be read from the disk, so this receive waits.
+  std::vector<std::string> Next() { return Get({.invisible_duration = absl::Hours(1), .wait = absl::Seconds(1)}); }
+  std::vector<std::string> NextKeys() {
+    std::vector<std::string> keys = Next();
+    std::ranges::transform(keys, keys.begin(), KeyOfBody);
+    return keys;
+  }
+};
+
+TEST_F(FairLettersTest, LettersShareTheLimitOfTheirKeyAndAllArrive) {
+  definitions.topics["t"].fair_key = "tenant";
+  StartWithLimit(2);
+  RetryLetters("n", 90);
+  Put("q");
+  Put("n", 5);
+
+  std::vector<std::string> all = Next();
+  ASSERT_THAT(all, SizeIs(3));
+  ASSERT_THAT(all, Contains("q-90"));
+  EXPECT_THAT(Next(), IsEmpty());
+  std::erase(all, "q-90");
+  for (size_t ended = 0; all.size() < 95; ++ended) {
+    ASSERT_TRUE(Finish(all[ended]).ok());
+    const std::vector<std::string> next = Next();
+    ASSERT_THAT(next, SizeIs(1));
+    ASSERT_THAT(Next(), IsEmpty());
+    all.push_back(next.front());
+  }
+
+  all.emplace_back("q-90");
+  EXPECT_EQ(std::set<std::string>(all.begin(), all.end()), sent_);
+}
+
+TEST_F(FairLettersTest, LettersAtTheirLimitHoldBackNoLettersOfOtherKeys) {
+  StartWithLimit(2);
+  RetryLetters("n", 30);
+  RetryLetters("q", 1);
+
+  EXPECT_THAT(NextKeys(), UnorderedElementsAre("n", "n", "q"));
+}
+
+TEST_F(FairLettersTest, LettersAndOtherMessagesGetAnswersInTurn) {
+  StartWithLimit(0);
+  RetryLetters("n", 200);
+  ASSERT_THAT(Next(), SizeIs(32));
+
+  Put("q");
+  EXPECT_THAT(NextKeys(), ElementsAre("q"));
+  Put("busy", 500);
+  for (const char* const key : {"n", "busy", "n", "busy"})
+    EXPECT_THAT(NextKeys(), testing::AllOf(SizeIs(32), Each(std::string(key))));
+}
+
+TEST_F(FairLettersTest, LettersAtWorkCountAfterAChangeOfLeaderUntilTheirTimeEnds) {
+  StartWithLimit(2);
+  RetryLetters("n", 90);
+  const std::vector<std::string> first = Next();
+  ASSERT_THAT(first, SizeIs(2));
+  Put("n", 5);
+
+  Restart();
+
+  EXPECT_THAT(Next(), IsEmpty());
+  ASSERT_TRUE(Finish(first[0]).ok());
+  EXPECT_THAT(Next(), SizeIs(1));
+  scheduler.RunFor(absl::Minutes(61));
+  std::set<std::string> finished = {first[0]};
+  for (std::vector<std::string> some; !(some = Next()).empty(); finished.insert(some.begin(), some.end())) {
+    EXPECT_LE(some.size(), 2);
+    for (const std::string& body : some) ASSERT_TRUE(Finish(body).ok());
+  }
+  EXPECT_EQ(finished, sent_);
+}
+
+TEST_F(FairLettersTest, AReceiveThatWaitsGetsALetterWhenAMessageOrALetterOfItsKeyEnds) {
+  StartWithLimit(1);
+  Put("n");
+  std::vector<Delivered> held = Receive("t", "g").value();
+  RetryLetters("n", 2);
+  for (int letter = 0; letter < 2; ++letter) {
+    ASSERT_THAT(held, SizeIs(1));
+    const std::string handle = std::exchange(held, {}).front().receipt_handle;
+    shard->Receive(MakeReceive("t", "g", {.wait = absl::Seconds(20)}),
+                   [&held](const auto& answer) { held = answer.value_or(std::vector<Delivered>()); });
+    scheduler.RunFor(absl::Seconds(1));
+    ASSERT_THAT(held, IsEmpty());
+
+    ASSERT_TRUE(Ack("t", "g", handle).ok());
+    scheduler.RunFor(absl::Milliseconds(100));
+
+    EXPECT_THAT(held, SizeIs(1));
+  }
 }
 
 // Goal: no message is lost, and the balance adds up, whenever crashes and changes of order come. Replay:

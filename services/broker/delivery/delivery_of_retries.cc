@@ -6,6 +6,7 @@
 
 #include "absl/container/btree_set.h"
 #include "services/broker/delivery/delivery.h"
+#include "services/broker/queue/key_turns.h"
 
 namespace fulmar::broker {
 namespace {
@@ -58,7 +59,8 @@ bool Delivery::TakeRetries(RetryFinder::Search& search, Subscription& reader, Wa
   FollowPaces(retries);
   const int64_t most = RoomOfMember(retries, receive);
   uint64_t bytes = 0;
-  bool has_left_one = false;
+  KeyTurns* const turns = reader.turns().get();
+  bool has_left_one = false, has_met_limit = false;
   absl::btree_set<uint64_t> begun;  // message groups with an earlier retry that is open
   for (auto it = search.open.begin(); it != search.open.end();) {
     const RetryFinder::Place place = it->first;
@@ -67,13 +69,16 @@ bool Delivery::TakeRetries(RetryFinder::Search& search, Subscription& reader, Wa
     const Flight* const flight = queue.progress.Find(place.second);
     const bool is_free = flight == nullptr ? room > 0 && !queue.progress.Done(place.second) : flight->ready;
     const bool is_next = is_free && !begun.contains(message_group);
-    if (is_next && IsForOthers(it->second, receive.taker, reader.takers)) {
+    if (is_next && turns != nullptr && turns->IsAtLimit(message_group)) {
+      has_met_limit = true;
+    } else if (is_next && IsForOthers(it->second, receive.taker, reader.takers)) {
       has_left_one = true;
     } else if (is_next && std::ssize(receive.taken) >= most) {
       WakeAfter(reader, kLookForRoomMs);
       return false;
     } else if (is_next) {
       const Taken taken = Take(queue, place.second, receive, bytes, budget);
+      if (taken == Taken::kHeld && turns != nullptr) turns->AddLetterAtWork(message_group);
       if (taken == Taken::kQueueWaits || IsFull(receive, bytes)) return false;
       if (taken == Taken::kHeld) --room;
     }
@@ -84,7 +89,11 @@ bool Delivery::TakeRetries(RetryFinder::Search& search, Subscription& reader, Wa
     if (reader.ordered() && message_group != 0) begun.insert(message_group);
     ++it;
   }
-  return !has_left_one;
+  if (has_met_limit) {
+    turns->NoteLettersAtLimit();
+    without_room_.insert(reader.id);  // The end of one of the topic's own messages can also make room.
+  }
+  return !has_left_one && !has_met_limit;
 }
 
 }  // namespace fulmar::broker

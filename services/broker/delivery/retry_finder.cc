@@ -7,6 +7,8 @@
 #include "services/broker/base/attempts.h"
 #include "services/broker/base/message_bodies.h"
 #include "services/broker/base/retry_topics.h"
+#include "services/broker/queue/fair_queue.h"
+#include "services/broker/state/fair_key.h"
 #include "services/broker/state/message_retries.h"
 #include "services/common/base/shortage.h"
 
@@ -20,6 +22,14 @@ std::vector<uint64_t> TakersOf(const MessageView& message, Takers& takers) {
     if (taker.IsOfGroup() && taker.filter.Matches(message)) ids.push_back(taker.id);
   }
   return ids;
+}
+
+// For a fair reader, the key in its topic stands in for the message group. A change of order ends the search.
+uint64_t GroupOrKeyOf(const MessageView& message, const Subscription& reader) {
+  if (reader.turns() == nullptr) return message.group_hash;
+  const index::TopicDefinition& topic = reader.topic->definition;
+  if (!topic.fair_key.empty()) return FairKeyHashIn(topic, message.user);
+  return message.group_hash != 0 ? message.group_hash : MessageKeys::kWithoutKey;
 }
 
 }  // namespace
@@ -101,7 +111,7 @@ void RetryFinder::Note(Search& search, Place place, const absl::StatusOr<common:
         WithPresentName(context_, SourceOf(*message, consumers_.Find(search.retries)->topic_name(), 0));
     Subscription& reader = *consumers_.Find(search.reader);
     if (source.topic != reader.topic_name()) return;
-    found = {.message_group = message->group_hash, .takers = TakersOf(*message, reader.takers)};
+    found = {.message_group = GroupOrKeyOf(*message, reader), .takers = TakersOf(*message, reader.takers)};
   } else if (!absl::IsNotFound(message.status())) {  // what is gone ends when it is taken, by any reader
     if (!IsShortage(message.status())) context_.observer().OnUnreadable();
     const int64_t later_ms = context_.NowMs() + absl::ToInt64Milliseconds(context_.options.unreadable_retry);

@@ -25,8 +25,6 @@ constexpr int64_t kMostForgotten = 1 << 16;
 // Each message that is open again has a flight, so these take 25 MiB of the budget for waiting work.
 constexpr size_t kMostReopened = 100'000;
 
-bool IsAtWork(const Flight& flight) { return flight.state == Flight::State::kHeld || GroupQueue::CountsAsOut(flight); }
-
 }  // namespace
 
 FairQueue::FairQueue(int64_t cursor, MessageKeys& keys, size_t max_upcoming)
@@ -246,7 +244,7 @@ void FairQueue::EndAllWork() {
 void FairQueue::OnFlightChanged(int64_t offset) {
   NoteUnsaved(offset);
   Flight& flight = *flights_.Find(offset);
-  SetAtWork(flight, IsAtWork(flight));
+  SetAtWork(flight, KeyTurns::IsAtWork(flight));
 }
 
 void FairQueue::OnReady(int64_t offset, bool ready) {
@@ -303,7 +301,8 @@ void FairQueue::Audit(int64_t end) const {
   OrderedQueue::Audit(end);
   FULMAR_CHECK(lineless_ == flights() && due_.size() == ready_.size(), "a flight of a fair group would get no turn");
   flights_.ForEach([this](int64_t offset, const Flight& flight) {
-    FULMAR_CHECK(flight.key != 0 && flight.at_work == IsAtWork(flight), "a flight does not count for its key");
+    FULMAR_CHECK(flight.key != 0 && flight.at_work == KeyTurns::IsAtWork(flight),
+                 "a flight does not count for its key");
     FULMAR_CHECK(flight.ready == due_.contains({flight.key, offset}), "a retry is not due in the turn of its key");
     const auto* const line = lines_.find(flight.key);
     FULMAR_CHECK(line == nullptr || offset < line->second.waiting, "a message is in flight and waits in a line");

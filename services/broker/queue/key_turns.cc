@@ -16,6 +16,10 @@ constexpr uint8_t kTakenFromOneQueue = 16;
 
 }  // namespace
 
+bool KeyTurns::IsAtWork(const Flight& flight) {
+  return flight.state == Flight::State::kHeld || GroupQueue::CountsAsOut(flight);
+}
+
 void KeyTurns::SetLimit(int64_t limit) {
   if (std::exchange(limit_, limit) == limit) return;
   common::CountVisits(at_limit_.size() / 4);
@@ -70,6 +74,19 @@ void KeyTurns::Resume(int32_t queue) {
 bool KeyTurns::IsAtLimit(uint64_t key) const {
   const auto* const known = limit_ > 0 ? keys_.find(key) : nullptr;
   return known != nullptr && IsAtLimit(known->second);
+}
+
+// The new counts come first, so that a key that stays at its limit does not enter the round in between.
+void KeyTurns::RecountLetters(std::vector<uint64_t> keys) {
+  has_letters_at_limit_ = false;
+  for (const uint64_t key : keys) AddAtWork(key, 1);
+  for (const uint64_t key : keys_of_letters_) AddAtWork(key, -1);
+  keys_of_letters_ = std::move(keys);
+}
+
+void KeyTurns::AddLetterAtWork(uint64_t key) {
+  keys_of_letters_.push_back(key);
+  AddAtWork(key, 1);
 }
 
 void KeyTurns::Leave(int32_t number, const FairQueue& queue) {

@@ -14,6 +14,7 @@
 namespace fulmar::broker {
 
 class FairQueue;
+struct Flight;
 
 // Says whose turn it is among the keys of one fair subscription, over all of its queues.
 //
@@ -32,6 +33,9 @@ class KeyTurns {
     int32_t queue = 0;
     int64_t offset = 0;
   };
+
+  // Returns whether the message counts towards the limit of its key.
+  static bool IsAtWork(const Flight& flight);
 
   // ---- for delivery
   // At most so many messages of one key may be at work; 0 means any number.
@@ -56,7 +60,16 @@ class KeyTurns {
   bool is_crowded() const { return crowded_turns_ > 0; }
   bool IsAtLimit(uint64_t key) const;
   // Returns whether messages wait, and the limit holds back all of them.
-  bool AreAllAtLimit() const { return size() == 0 && !at_limit_.empty(); }
+  bool AreAllAtLimit() const { return size() == 0 && (!at_limit_.empty() || has_letters_at_limit_); }
+
+  // ---- for letters, which come through the group's retry topic and stand in none of the queues
+  // Replaces all that was said about letters at work or at their limit. `keys` has one key for each letter at work.
+  void RecountLetters(std::vector<uint64_t> keys);
+  void AddLetterAtWork(uint64_t key);
+  void NoteLettersAtLimit() { has_letters_at_limit_ = true; }
+  // An answer holds either letters or messages of the queues, so whole answers take turns.
+  void SetLettersNext(bool are_next) { are_letters_next_ = are_next; }
+  bool are_letters_next() const { return are_letters_next_; }
 
   // ---- for the queues
   void Join(int32_t number, FairQueue& queue) { MemberOf(number).queue = &queue; }
@@ -92,6 +105,8 @@ class KeyTurns {
   std::deque<uint64_t> quiet_, round_;
   absl::btree_set<uint64_t> at_limit_;
   std::vector<Member> members_;  // by the number of the queue
+  std::vector<uint64_t> keys_of_letters_;
+  bool has_letters_at_limit_ = false, are_letters_next_ = false;
   int64_t limit_ = 0, crowded_turns_ = 0;
   int quiet_in_a_row_ = 0;
   bool is_turn_of_quiet_ = false;  // as of the last Next()
