@@ -91,9 +91,9 @@ constexpr PaceLimit kPaceLimits[] = {
      "Each queue serves one classic member. Members: {members}. Queues: {queues}, of which {busy_queues} have a lag.",
      "More members help, up to one for each queue. So do more threads, unless the listener is ordered."},
     {"members_busy", [](const Crew& crew) { return crew.idle == 0 && crew.IsHeldBack(v1::Reading::MEMBER_FULL); },
-     "All members are busy, and the other messages wait on the server for the next one that has room.",
-     "More consumers or threads help. If the group has `--max-per-member`, it should not be below a consumer's number "
-     "of threads."},
+     "Each member holds as much as it may, and the other messages wait on the server for the next one that has room.",
+     "More consumers help. More threads help if all are at work. If some are idle, set `--max-per-member` to at least "
+     "a consumer's number of threads."},
     {"unknown", [](const Crew&) { return true; }, "", "More consumers or threads may help."},
 };
 

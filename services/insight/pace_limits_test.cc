@@ -77,7 +77,7 @@ TEST(PaceLimitsTest, MoreConsumersHelpMembersThatAreFull) {
 
   ASSERT_EQ(group.causes_size(), 1);
   EXPECT_EQ(ArgumentOf(group.causes(0), "limit"), "members_busy");
-  EXPECT_THAT(group.causes(0).remedy(), HasSubstr("More consumers or threads help."));
+  EXPECT_THAT(group.causes(0).remedy(), HasSubstr("More consumers help."));
   EXPECT_EQ(LimitOver({full}), "unknown");
 }
 

@@ -150,7 +150,7 @@ def _(context):
     slow = ("--exec", "sleep 1", "--parallel", "4")
 
     with consuming(server, "jobs", "busy", *slow), consuming(server, "jobs", "limited", *slow):
-        check("More consumers or threads help" in await_limit(api, "busy", "members_busy")["remedy"], "the remedy")
+        check("More consumers help" in await_limit(api, "busy", "members_busy")["remedy"], "the remedy")
         same(len(api.figures("busy")["readings"][0]["workers"]), 1, "the workers")
         await_limit(api, "limited", "keys")
         why = server.ctl("group", "why", "limited")

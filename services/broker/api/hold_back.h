@@ -32,8 +32,8 @@ enum class HoldBack : uint8_t {
 
   kNoChannels = 13,  // The group selects channels of a lite topic, and none of its members has subscribed to any.
   kSubscriberVanished = 14,  // A channel has a message, and only subscribers that have vanished.
-  kMemberFull = 15,  // A member holds as much as it will finish soon, or as its group allows.
-  kKeysAtLimit = 16,  // All keys whose messages wait have as many at work as the group allows.
+  kMemberFull = 15,          // A member holds as much as it will finish soon, or as its group allows.
+  kKeysAtLimit = 16,         // All keys whose messages wait have as many at work as the group allows.
   kLast = kKeysAtLimit,
 };
 

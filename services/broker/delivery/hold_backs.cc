@@ -48,6 +48,8 @@ HoldBacks::Verdict HoldBacks::WhyOfSuspects(const Subscription& subscription, ui
 HoldBacks::Verdict HoldBacks::OfRoom(const Subscription& subscription) const {
   const int64_t limit = context_.options.max_in_flight_per_group;
   waiting_work::Use use{.budget_bytes = context_.options.waiting_work_bytes, .shard_bytes = consumers_.waiting_bytes()};
+  // The groups that are still to come may have spent the part of the budget that anybody may use.
+  if (!knows_all_progress_) use.shard_bytes = std::max(use.shard_bytes, use.budget_bytes - use.budget_bytes / 4);
   int64_t waiting = 0;
   for (const auto& queue : subscription.queues()) {
     waiting += queue->progress.flights() - queue->progress.busy();

@@ -45,6 +45,8 @@ class HoldBacks {
   Verdict OfSuspects(Subscription& subscription, uint64_t client);
   Verdict OfRoom(const Subscription& subscription) const;
 
+  // A new leader serves the first groups before it knows how much memory the waiting work of the others takes.
+  void SetKnowsAllProgress(bool knows) { knows_all_progress_ = knows; }
   // A call was refused because of a quota, and will soon be repeated.
   void NoteOverQuota(Subscription& subscription);
   // Something is held back for this long, unless it is noted again.
@@ -72,6 +74,7 @@ class HoldBacks {
   ShardContext& context_;
   Consumers& consumers_;
   TopicMoves& moves_;
+  bool knows_all_progress_ = false;
 };
 
 }  // namespace fulmar::broker

@@ -106,6 +106,7 @@ void Adoption::Start() {
 
 void Adoption::Stop() {
   phase_.SetServesAdopted(false);
+  rules_.hold_backs.SetKnowsAllProgress(false);
   reads_group_ = compares_definition_ = false;
   large_places_.clear();
   first_passed_ = UINT64_MAX;
@@ -165,6 +166,7 @@ bool Adoption::AdoptSome(ClaimedPlaces& places) {
   // This has a budget of its own, so that busy consumers cannot keep the other groups waiting for ever.
   if (!places.AdoptAll(context_, adopt, common::SliceBudget()) || !large_places_.empty()) return false;
   rules_.consumers.Adopt({});
+  rules_.hold_backs.SetKnowsAllProgress(true);
   groups_read_.clear();
   is_current_.clear();
   done_(places.for_readers());

@@ -159,6 +159,28 @@ TEST_P(LargeProgressTest, ANewLeaderServesAnotherGroupBeforeItHasTakenItOver) {
   ExpectBlockedOnesComeOnceAndInOrder();
 }
 
+TEST_P(LargeProgressTest, AGroupThatIsServedFirstDoesNotSpendTheMemoryThatItTakes) {
+  world.Start();
+  Block(8000);
+  ASSERT_FALSE(world.Receive("plain", "neighbour").ok());
+  ASSERT_TRUE(world.Send("plain", std::vector<std::string>(32, "x")).ok());
+  world.scheduler.RunFor(absl::Seconds(1));
+  world.Kill();
+  world.options.waiting_work_bytes = 256 << 10;  // The large group has spent all of that.
+  world.progress.away = true;
+  world.Start(/*wait=*/false);
+  size_t messages = 0;
+
+  world.shard->Receive(world.MakeReceive("t", "g", {}), [](const auto&) {});
+  world.shard->Receive(world.MakeReceive("plain", "neighbour", {.max_messages = 32}),
+                       [&messages](const auto& got) { messages = got.ok() ? got->size() : 0; });
+  world.scheduler.RunFor(absl::Milliseconds(200));
+  world.progress.away = false;
+  world.scheduler.RunFor(absl::Seconds(3));
+
+  EXPECT_EQ(messages, 8U);  // These take a sixteenth of the last quarter.
+}
+
 TEST_P(LargeProgressTest, TheFirstDeadLettersOfAGroupAreStoredInBoundedSteps) {
   constexpr size_t kLetters = 3000;
   world.Start();

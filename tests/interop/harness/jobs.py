@@ -108,6 +108,7 @@ class Crew:
         self.cluster, self.pool, self.client, self.name, self.work_ms = cluster, pool, client, name, work_ms
         self.endpoint, self.pulls, self.http_addresses = cluster.endpoints[0], pulls, http_addresses
         self.workers, self.sent, self._ends = [], 0, contextlib.ExitStack()
+        self.is_closed = threading.Event()
         self.control("topic", "create", name, *topic)
         self.control("group", "create", name, "--from=earliest", *group)
         if client == POP:
@@ -118,7 +119,12 @@ class Crew:
         return self
 
     def __exit__(self, *_):
-        self._ends.close()
+        self.close()
+
+    def close(self):
+        self.is_closed.set()
+        with contextlib.suppress(AgentError):  # An agent that has ended needs no stop.
+            self._ends.close()
 
     def control(self, *arguments, stdin=""):
         """Returns the values that fulmarctl prints, of which each has a line."""

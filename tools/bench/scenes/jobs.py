@@ -10,9 +10,9 @@ from typing import Any
 
 import cpp_agent
 import install
-from context import AgentPool, wait_until
+from context import AgentPool
 from jobs import CLIENTS, LISTENERS, Crew
-from turns.processes import ROOT, say
+from turns.processes import ROOT, Failure, say
 
 from scenes.stage import Stage, Step, expect
 from scenes.ways import NAME
@@ -50,10 +50,14 @@ def with_each_client(stage: Stage, figure: str, measure: Callable[[MakeCrew], fl
     cluster = types.SimpleNamespace(binaries=stage.context.bin, endpoints=[stage.server.endpoint], directory=place)
     pool, threads = AgentPool(languages, place), concurrent.futures.ThreadPoolExecutor(len(clients))
 
+    crews = []
+
     def run(client: str) -> float:
-        return measure(
-            lambda name, *more, **settings: Crew(cluster, pool, client, f"{name}-{client}", *more, **settings)
-        )
+        def make_crew(name: str, *more: object, **settings: object) -> Any:
+            crews.append(crew := Crew(cluster, pool, client, f"{name}-{client}", *more, **settings))
+            return crew
+
+        return measure(make_crew)
 
     try:
         for client in languages.keys() & clients:
@@ -61,38 +65,47 @@ def with_each_client(stage: Stage, figure: str, measure: Callable[[MakeCrew], fl
         for client, value in zip(clients, threads.map(run, clients), strict=True):
             stage.figures[f"{client}, {figure}"] = value
     finally:
+        for crew in crews:
+            crew.close()
         pool.close()
-        threads.shutdown(wait=False)
+        threads.shutdown()
     return len(clients)
 
 
-def time_until_done(crew: Any, seconds: float) -> float:
+def wait_until(crew: Any, condition: Callable[[], object], pause: float = 0.05) -> None:
+    """The time limit of the row closes the crew, which ends a wait that is in vain."""
+    while not condition():
+        if crew.is_closed.wait(pause):
+            raise Failure(f"{crew.name} has not finished")
+
+
+def time_until_done(crew: Any) -> float:
     """Returns the milliseconds from the start of the first job to the end of the last."""
-    wait_until(crew.is_done, f"{crew.name}: jobs are left", seconds)
+    wait_until(crew, crew.is_done, pause=2)
     jobs = crew.deliveries()
     return float(jobs[-1].wall_ms + crew.work_ms - jobs[0].wall_ms)
 
 
 def with_joining_workers(stage: Stage) -> int:
     """In the ideal, no listener is ever idle from the moment at which its worker is told to start."""
-    count, seconds = min(stage.size, JOINED_JOBS), stage.options.seconds
+    count = min(stage.size, JOINED_JOBS)
 
     def measure(make_crew: MakeCrew) -> float:
         with make_crew("joined", JOINED_JOB_MS) as crew:
             crew.send(count)
-            wait_until(crew.start().deliveries, f"{crew.name}: no job begins", seconds)
+            wait_until(crew, crew.start().deliveries)
             time.sleep(max(0, (crew.deliveries()[0].wall_ms + JOIN_MS) / 1000 - time.time()))
             crew.start_together(2)
             alone_ms = count * JOINED_JOB_MS / LISTENERS
             ideal_ms = max(JOINED_JOB_MS, min(alone_ms, JOIN_MS + (alone_ms - JOIN_MS) / 3))
-            return time_until_done(crew, seconds) / ideal_ms
+            return time_until_done(crew) / ideal_ms
 
     return count * with_each_client(stage, "against the ideal", measure)
 
 
 def with_a_kill(stage: Stage) -> int:
     """One of two groups loses its only worker when half of its jobs have begun, and a successor starts at once."""
-    count, seconds = min(stage.size, KILLED_JOBS), stage.options.seconds
+    count = min(stage.size, KILLED_JOBS)
 
     def measure(make_crew: MakeCrew) -> float:
         settings = {"work_ms": KILLED_JOB_MS, "group": ["--max-attempts=3"]}
@@ -101,10 +114,10 @@ def with_a_kill(stage: Stage) -> int:
             killed.send(count)
             victim = killed.start(killable=True)
             calm.start()
-            wait_until(lambda: len(victim.deliveries()) >= count / 2, f"{killed.name}: too few jobs begin", seconds)
+            wait_until(killed, lambda: len(victim.deliveries()) >= count / 2, pause=0.5)
             victim.kill()
             killed.start()
-            ratio = time_until_done(killed, seconds) / time_until_done(calm, seconds)
+            ratio = time_until_done(killed) / time_until_done(calm)
             expect(f"dead letters of {killed.name}", len(killed.dead_letters()), 0)
             return ratio
 

@@ -31,8 +31,8 @@ const en = {
     "More members help, up to one for each queue. So do more threads, unless the listener is ordered.",
   ],
   members_busy: [
-    "All members are busy, and the other messages wait on the server for the next one that has room.",
-    "More consumers or threads help. If the group has `--max-per-member`, it should not be below a consumer's number of threads.",
+    "Each member holds as much as it may, and the other messages wait on the server for the next one that has room.",
+    "More consumers help. More threads help if all are at work. If some are idle, set `--max-per-member` to at least a consumer's number of threads.",
   ],
   unknown: ["", "More consumers or threads may help."],
 };
@@ -60,8 +60,8 @@ const zh: typeof en = {
   all_delivered: ["这些消息都已投递给消费者。", "新增的消费者只会收到新消息。"],
   members_with_queues: [queues.zh, "增加成员有帮助，最多每个队列一个。增加线程也有帮助，顺序监听器除外。"],
   members_busy: [
-    "所有成员都在忙，其余消息在服务器上等待下一个有空的成员。",
-    "增加消费者或线程有帮助。如果消费者组设置了 `--max-per-member`，它不应小于单个消费者的线程数。",
+    "每个成员持有的消息都已达到上限，其余消息在服务器上等待下一个有空的成员。",
+    "增加消费者有帮助。如果所有线程都在工作，增加线程也有帮助。如果有线程空闲，请把 `--max-per-member` 设为不小于单个消费者的线程数。",
   ],
   unknown: ["", "增加消费者或线程可能有帮助。"],
 };
