@@ -142,9 +142,10 @@ constexpr Cause kSuspect{
     "Wait. Check whether a message makes the consumers crash, or whether they are killed before they have stopped."};
 constexpr Cause kKeysAtLimit{
     "keys_at_limit", v1::Finding::NOTE,
-    "Messages of {topic} wait, because their keys have as many at work as the group allows. Other keys go on.",
-    "More consumers cannot help. If the services behind these keys can take more, raise the limit with "
-    "`fulmarctl group update {group} --max-per-key N`."};
+    "Messages of {topic} wait, because their keys have as many at work as the group allows. That includes those that "
+    "only wait for a thread in a consumer. Other keys go on.",
+    "If a consumer holds more messages than it has threads, add threads or consumers. Otherwise, if the services "
+    "behind these keys can take more, raise the limit with `fulmarctl group update {group} --max-per-key N`."};
 constexpr Cause kClientQuota{"client_quota", v1::Finding::DEGRADED,
                              "The quota of a consumer's user or client slows down the deliveries from {topic}.",
                              "Raise that quota. The consumer's error message says whose it is."};
@@ -261,6 +262,19 @@ v1::Finding UnlessLeaderIsNew(const v1::Reading& reading, v1::Finding cause) {
 
 bool BlamesPace(const v1::Finding& cause) { return Is(cause, kTooSlow) || Is(cause, kBehind); }
 
+// The time for a shrinking lag comes from the rates that are shown beside it, because the course may reach back to
+// another pace. There is none if these rates do not show that the lag shrinks.
+std::optional<double> SecondsToCatchUp(const v1::Reading& reading, const Pace& pace, double done_rate) {
+  constexpr double kNoise = 0.01;
+  const v1::Backlog& backlog = reading.backlog();
+  // The topic's rate includes channels that the group does not read.
+  const bool are_comparable = backlog.has_in_rate() && backlog.has_done_rate() && !reading.selects_channels();
+  const double shrink_rate = static_cast<double>(pace.lag_before - reading.course().lag(0)) / pace.seconds;
+  const double gain = done_rate - (are_comparable ? backlog.in_rate() : pace.done_rate - shrink_rate);
+  if (gain <= kNoise * done_rate) return std::nullopt;
+  return static_cast<double>(backlog.lag()) / gain;
+}
+
 // States how the lag has developed, and passes a verdict only on what has lasted and what all shards have reported.
 std::optional<v1::Finding> CauseInPace(const v1::GroupFigures& group, const v1::Reading& reading, absl::Time now) {
   const v1::Backlog& backlog = reading.backlog();
@@ -279,16 +293,16 @@ std::optional<v1::Finding> CauseInPace(const v1::GroupFigures& group, const v1::
   if (MayTimeOut(reading, reading.obstacle(), now)) return std::nullopt;
   const bool finishes_nothing = backlog.has_done_rate() && backlog.done_rate() == 0;
   if (finishes_nothing && reading.fronts().empty() && !group.incomplete()) return FindingOfStall(reading);
-  if (pace.trend == Pace::Trend::kUnknown) {
+  const bool has_shrunk = pace.trend == Pace::Trend::kShrinks;
+  if (const std::optional<double> seconds = has_shrunk ? SecondsToCatchUp(reading, pace, done_rate) : std::nullopt) {
+    seen["seconds"] = Rounded(*seconds);
+    return FindingOf(kCatchingUp, seen);
+  }
+  if (pace.trend == Pace::Trend::kUnknown || has_shrunk) {
     seen["seconds"] = absl::StrCat(absl::ToInt64Seconds(wait));
     if (std::ranges::count(reading.fronts(), v1::Front::UNREAD, &v1::Front::kind) == 0)
       return FindingOf(kMeasuring, seen);
     return UnlessLeaderIsNew(reading, FindingOf(kMeasuring, seen));
-  }
-  if (pace.trend == Pace::Trend::kShrinks) {
-    seen["seconds"] = Rounded(pace.seconds * static_cast<double>(backlog.lag()) /
-                              static_cast<double>(pace.lag_before - reading.course().lag(0)));
-    return FindingOf(kCatchingUp, seen);
   }
   seen["before"] = absl::StrCat(pace.lag_before);
   seen["seconds"] = Rounded(pace.seconds);

@@ -86,7 +86,9 @@ TEST(LagCausesTest, TheCourseExplainsOldMessages) {
   EXPECT_EQ(CauseOf("backlog {lag: 9 oldest {seconds: 1} in_rate: 5 done_rate: 0}"), "stalled");
   EXPECT_EQ(CauseOf(moves), "measuring");
   EXPECT_EQ(CauseOf(moves + CourseText(90, 50)), "too_slow");
-  EXPECT_EQ(CauseOf(moves + CourseText(90, 135)), "catching_up");
+  EXPECT_EQ(CauseOf("backlog {lag: 90 oldest {seconds: 1} in_rate: 0.1 done_rate: 1} " + CourseText(90, 135)),
+            "catching_up");
+  EXPECT_EQ(CauseOf(moves + CourseText(90, 135)), "measuring") << "the rates contradict the course";
   EXPECT_EQ(CauseOf("backlog {lag: 90 oldest {seconds: 1} in_rate: 5} " + CourseText(90, 50)), "too_slow");
   EXPECT_EQ(CauseOf(moves + "throttled: true"), "quota");
 }

@@ -56,7 +56,7 @@ constexpr PaceLimit kPaceLimits[] = {
      },
      "", "More consumers get nothing while the server holds messages back."},
     {"keys", [](const Crew& crew) { return crew.IsHeldBack(v1::Reading::KEYS_AT_LIMIT); }, "",
-     "More consumers cannot help while the keys are at their limit."},
+     "More consumers or threads help only if a consumer holds more messages than it has threads."},
     {"queues",
      [](const Crew& crew) {
        const int queues = crew.reading.queues(), busy = crew.reading.busy_queues();

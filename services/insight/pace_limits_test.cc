@@ -101,13 +101,31 @@ TEST(PaceLimitsTest, TheQueuesOfAllShardsCount) {
             "members_with_queues");
 }
 
-TEST(PaceLimitsTest, MoreConsumersDoNotHelpKeysAtTheirLimit) {
+TEST(PaceLimitsTest, MoreConsumersAreNotRuledOutForKeysWhoseMessagesMayLackThreads) {
   const v1::GroupFigures group = FiguresOver(
       {Shrinking(500, "in_flight: 4") + Holder("a", 4) + "held_back: MEMBER_FULL held_back: KEYS_AT_LIMIT"});
 
   ASSERT_EQ(group.causes_size(), 2);
   EXPECT_EQ(ArgumentOf(group.causes(0), "limit"), "keys");
   EXPECT_EQ(group.causes(1).code(), "keys_at_limit");
+  for (const v1::Finding& cause : group.causes()) {
+    EXPECT_THAT(cause.remedy(), HasSubstr("a consumer holds more messages than it has threads"));
+    EXPECT_THAT(cause.remedy(), Not(HasSubstr("cannot help")));
+  }
+}
+
+TEST(PaceLimitsTest, TheTimeAgreesWithTheRatesThatAreShownAfterThePaceHasChanged) {
+  const auto seconds_with = [](const std::string& rates, const std::string& rest = "") {
+    const v1::Finding verdict = VerdictOver({absl::StrCat(
+        "backlog {lag: 440 oldest {seconds: 1} ", rates, "} course {seconds_ago: [0, 5, 10, 15, 20, 25, 30] ",
+        "lag: [440, 475, 510, 545, 580, 2000, 3740] finished: [0, 35, 70, 105, 140, 1560, 3300]} ", rest)});
+    return verdict.code() == "catching_up" ? std::string(ArgumentOf(verdict, "seconds")) : verdict.code();
+  };
+
+  EXPECT_EQ(seconds_with("in_rate: 0 done_rate: 7"), "63");
+  EXPECT_EQ(seconds_with("in_rate: 5 done_rate: 7"), "220");
+  EXPECT_EQ(seconds_with("in_rate: 7 done_rate: 7"), "measuring");
+  EXPECT_EQ(seconds_with("in_rate: 900 done_rate: 7", "selects_channels: true"), "63");
 }
 
 TEST(PaceLimitsTest, AnOrderLimitsThePaceOnlyIfNoMessageGroupWaitsForAConsumer) {

@@ -140,7 +140,7 @@ def _(context):
     check(verdict["arguments"]["holder"] in verdict["text"] and "cannot help" in verdict["remedy"], verdict)
 
 
-@case("group why: more consumers are advised while all members are busy, but not while the keys are at their limit")
+@case("group why: more consumers are advised while all members are busy, and keys at their limit are named")
 def _(context):
     server, api = standalone(context)
     api.topic("jobs", fairKey="tenant")

@@ -57,7 +57,11 @@ Suspects::Outlook Suspects::OutlookAt(int64_t now_ms) const {
       rounds += 1 / static_cast<double>(suspicion.round_size());
     });
   }
-  if (last_round_ms_)
+  // A round that takes much longer than the last one refutes the estimate. Its client may hang or be dead.
+  const auto is_overdue = [&](const auto& one) {
+    return WorksForMs(one.first, now_ms) > 0 && now_ms - one.second.since_ms > 2 * *last_round_ms_ + times::kMomentMs;
+  };
+  if (last_round_ms_ && std::ranges::none_of(rounds_, is_overdue))
     outlook.time_left = absl::Milliseconds(*last_round_ms_) * std::ceil(rounds / static_cast<double>(clients));
   return outlook;
 }

@@ -284,7 +284,7 @@ class ShardInspector final : public Inspector {
     reading.has_no_member = HasNoMember(subscription);
     const Suspects::Outlook suspects = subscription.suspects.OutlookAt(context_.NowMs());
     reading.suspects = suspects.messages;
-    reading.suspects_need = suspects.time_left;
+    if (suspects.time_left && !HasSuspectsWithAbsentClient(subscription)) reading.suspects_need = suspects.time_left;
     AddMissed(subscription, reading);
     reading.has_expired =
         reading.oldest && ExpiredByTopic(subscription.topic->definition, absl::ToUnixMillis(*reading.oldest),
@@ -383,6 +383,17 @@ class ShardInspector final : public Inspector {
   static bool WorksOn(const MemberQueues::Borrower& member, const SubscribedQueue& queue) {
     constexpr int64_t kUsualAnswer = 32;
     return member.fetched_to - queue.progress.cursor() > (member.is_silent ? kUsualAnswer : 0);
+  }
+
+  // Such suspects wait until their client returns or counts as vanished, and nobody knows which it will be.
+  bool HasSuspectsWithAbsentClient(const Subscription& subscription) const {
+    bool has = false;
+    for (const auto& queue : subscription.queues()) {
+      queue->progress.ForEachOut([&](const Flight& flight) {
+        has = has || (flight.suspicion.is_suspect() && clients_.PresenceOf(flight.client) != Presence::kHere);
+      });
+    }
+    return has;
   }
 
   // All clients that are gone count as one, which has no id.

@@ -351,5 +351,28 @@ TEST_F(ShardRoundsTest, AReportSaysHowManyAreLeftAndHowLongTheyTake) {
   EXPECT_EQ(crew.Reading().suspects, 0);
 }
 
+TEST_F(ShardRoundsTest, AReportGivesNoTimeWhileADeadWorkerHoldsSuspects) {
+  crew.Fetch();
+  crew.Work();
+  crew.Fetch();
+  ASSERT_NE(crew.Reading().suspects_need, std::nullopt);
+
+  crew.KillWithAllItCanGet();
+
+  EXPECT_EQ(crew.Reading().suspects, 92);
+  EXPECT_EQ(crew.Reading().suspects_need, std::nullopt);
+}
+
+TEST_F(ShardRoundsTest, AReportGivesNoTimeWhileARoundIsOverdue) {
+  crew.Fetch();
+  crew.Work();
+  crew.Fetch();
+
+  crew.world.scheduler.RunFor(5 * JobCrew::kJobTime);
+
+  EXPECT_EQ(crew.Reading().suspects, 92);
+  EXPECT_EQ(crew.Reading().suspects_need, std::nullopt);
+}
+
 }  // namespace
 }  // namespace fulmar::broker

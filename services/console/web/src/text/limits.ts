@@ -12,7 +12,7 @@ const en = {
   ],
   channels: ["", ""],
   held_back: ["", "More consumers get nothing while the server holds messages back."],
-  keys: ["", "More consumers cannot help while the keys are at their limit."],
+  keys: ["", "More consumers or threads help only if a consumer holds more messages than it has threads."],
   queues: [
     queues.en,
     "More members cannot help. More threads in each can, unless its listener is ordered. Consumers that use POP or gRPC share all queues. More queues help only with new messages.",
@@ -44,7 +44,7 @@ const zh: typeof en = {
   ],
   channels: ["", ""],
   held_back: ["", "服务器暂缓投递期间，新增的消费者也收不到消息。"],
-  keys: ["", "各个键达到上限期间，增加消费者没有帮助。"],
+  keys: ["", "只有当某个消费者持有的消息多于其线程数时，增加消费者或线程才有帮助。"],
   queues: [
     queues.zh,
     "增加成员没有帮助。可以为每个成员增加线程，顺序监听器除外。使用 POP 或 gRPC 的消费者共享所有队列。增加队列只对新消息有帮助。",

@@ -94,8 +94,8 @@ export const findings: Record<string, [string, string]> = {
     "请等待。并检查是否有消息导致消费者崩溃，或消费者是否在停止之前就被终止。",
   ],
   keys_at_limit: [
-    "{topic} 中有消息在等待，因为它们的键正在处理的消息数已达到消费者组的上限。其他键不受影响。",
-    "增加消费者没有帮助。如果这些键背后的服务能承受更多，请用 `fulmarctl group update '{group}' --max-per-key N` 调高上限。",
+    "{topic} 中有消息在等待，因为它们的键正在处理的消息数已达到消费者组的上限，其中包括在消费者内等待线程的消息。其他键不受影响。",
+    "如果某个消费者持有的消息多于其线程数，请增加线程或消费者。否则，如果这些键背后的服务能承受更多，请用 `fulmarctl group update '{group}' --max-per-key N` 调高上限。",
   ],
   client_quota: [
     "消费者所属用户或客户端的配额限制了 {topic} 的投递速度。",
