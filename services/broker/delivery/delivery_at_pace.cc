@@ -21,7 +21,7 @@ int64_t Delivery::RoomOfMember(Subscription& subscription, const WaitingReceive&
   const bool knows_its_pace = command.stream != 0 && command.max_messages == 1;
   if (!FetchesAhead(command) || (knows_its_pace && fixed == 0)) return command.max_messages;
 
-  MemberPaces::Member newcomer;
+  MemberPaces::Member newcomer = subscription.paces.Newcomer();
   const auto known = subscription.paces.members_.find(receive.client);
   MemberPaces::Member& member = known == subscription.paces.members_.end() ? newcomer : known->second;
   int64_t reading = 0;
@@ -74,7 +74,7 @@ void Delivery::WatchPaces(Subscription& subscription) {
 
 void Delivery::NoteReading(const WaitingReceive& receive) {
   if (!FetchesAhead(receive.command)) return;
-  std::vector<uint64_t>& reading = receive.taken.front().queue->subscription.paces.members_[receive.client].reading;
+  std::vector<uint64_t>& reading = receive.taken.front().queue->subscription.paces.FindOrAdd(receive.client).reading;
   std::erase_if(reading, [&](ReceiveId id) { return id == receive.id || parked_.Find(id) == nullptr; });
   reading.push_back(receive.id);
 }

@@ -15,8 +15,13 @@ bool CountsForPace(const Flight& flight) { return GroupQueue::CountsAsOut(flight
 
 }  // namespace
 
+MemberPaces::Member& MemberPaces::FindOrAdd(uint64_t client) {
+  const auto found = members_.find(client);
+  return found != members_.end() ? found->second : members_.emplace(client, Newcomer()).first->second;
+}
+
 void MemberPaces::NoteDelivered(uint64_t client, Pace::Message first, uint32_t count) {
-  members_[client].pace.NoteDelivered(first, count);
+  FindOrAdd(client).pace.NoteDelivered(first, count);
   held_ += count;
 }
 
@@ -27,6 +32,7 @@ void MemberPaces::NoteFinished(const Flight& flight, uint32_t count, int64_t now
   const int64_t before = member.pace.held();
   member.pace.NoteFinished({flight.since_ms, flight.serial}, count, now_ms, now_ms + wall_minus_steady_ms_);
   held_ -= before - member.pace.held();
+  if (const int64_t shown = member.pace.ShownListeners(); shown > 0) shown_listeners_ = shown;
   if (!std::exchange(member.has_finished, true)) finishers_.push_back(flight.client);
 }
 

@@ -36,6 +36,8 @@ class MemberPaces {
   };
   static constexpr int64_t kBetweenRecountsMs = 1000;
 
+  Member Newcomer() const { return {.pace = Pace(shown_listeners_)}; }
+  Member& FindOrAdd(uint64_t client);
   void NoteDelivered(uint64_t client, Pace::Message first, uint32_t count);
   // Returns the members that have finished something since the last call.
   std::vector<uint64_t> TakeFinishers();
@@ -45,7 +47,8 @@ class MemberPaces {
 
   absl::btree_map<uint64_t, Member> members_;
   std::vector<uint64_t> finishers_;
-  int64_t held_ = 0;  // by all members
+  int64_t held_ = 0;             // by all members
+  int64_t shown_listeners_ = 0;  // what a member has last shown, even if it is gone
   int64_t recounted_ms_ = 0, wall_minus_steady_ms_ = 0;
   bool has_timer_ = false;
 };

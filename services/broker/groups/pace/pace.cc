@@ -7,8 +7,12 @@
 namespace fulmar::broker {
 namespace {
 
-// A member may always hold what it finishes in this time, which hides the way to the client and back.
+// Jobs that take less than this are quick. Their rate decides the allowance, and it is counted for this long at most.
 constexpr int64_t kSoonMs = 1000;
+// A fast member needs its rate times the round trip. The margin covers a trial's drain, and short stalls.
+constexpr int64_t kRoundTripsAhead = 4, kStallMs = 32;
+// Half of what a window counts is spare, and that should fill an answer.
+constexpr int64_t kLeastInShortWindow = 64;
 constexpr int64_t kFirstAllowance = 32;
 // The acknowledgements of a fast member pass each other on their way, so younger messages do not count as overtaken.
 constexpr int64_t kOvertakenAfterMs = kSoonMs / 4;
@@ -20,12 +24,16 @@ constexpr int64_t kSamplesOfTrial = 4;
 
 }  // namespace
 
+Pace::Pace(int64_t shown_by_others) : guess_(shown_by_others > 0 ? shown_by_others : kGuessedListeners) {}
+
+int64_t Pace::ShownListeners() const { return guess_ == 0 && stay_ms_ >= kSoonMs ? listeners_ : 0; }
+
 // ---- the allowance
 
 int64_t Pace::Allowance(int64_t now_ms) const {
   const int64_t usual = UsualAllowance(now_ms);
   if (const int64_t overdue_ms = OverdueMs(now_ms); overdue_ms > 0) {
-    if (held_ < usual) return usual;
+    if (held_ < usual || (finished_ms_ == kLongAgoMs && overdue_ms < kSilenceMs)) return usual;
     const double silences = static_cast<double>(overdue_ms) / static_cast<double>(std::max(kSilenceMs, stay_ms_));
     const double more = std::ceil(static_cast<double>(usual) * (std::sqrt(1 + silences) - 1));
     return std::max(usual, held_when_active_) + static_cast<int64_t>(more);
@@ -39,16 +47,22 @@ int64_t Pace::Room(int64_t asked, int64_t now_ms) const {
   const int64_t allowance = Allowance(now_ms);
   const int64_t room = std::clamp<int64_t>(allowance - held_, 0, asked);
   // Otherwise each acknowledgement of a full member would cost a receive of its own.
-  const bool is_worth_it = room >= std::min(asked, (allowance - kFirstAllowance) / 8) || OverdueMs(now_ms) > 0;
+  const bool is_fast = AheadMs() < kSoonMs && Need(now_ms) > std::max(listeners_, kFirstAllowance);
+  const int64_t least = is_fast ? allowance / 3 : (allowance - kFirstAllowance) / 8;
+  const bool is_worth_it = room >= std::min(asked, least) || OverdueMs(now_ms) > 0;
   return is_worth_it ? room : 0;
 }
+
+int64_t Pace::AheadMs() const { return std::min(kSoonMs, kRoundTripsAhead * job_ms_ + kStallMs); }
+
+bool Pace::HasRateLapsed(int64_t now_ms) const { return now_ms - finished_ms_ >= 2 * AheadMs(); }
 
 // It is a little shorter than a job, so that no listener finishes two messages in it.
 int64_t Pace::WindowMs() const { return std::max(kSoonMs, job_ms_ - job_ms_ / 16); }
 
 int64_t Pace::Need(int64_t now_ms) const {
   const int64_t age_ms = now_ms - window_since_ms_;
-  if (age_ms >= 2 * kSoonMs) return listeners_;
+  if (age_ms >= 2 * kSoonMs || HasRateLapsed(now_ms)) return listeners_;
   return std::max({listeners_, in_window_, age_ms < kSoonMs ? in_last_window_ : 0});
 }
 
@@ -145,12 +159,15 @@ void Pace::NoteTime(Message message, uint32_t count, int64_t now_ms) {
     phase_ = Phase::kMeasure;
   }
   job_ms_ = std::min(job_ms_, took_ms);
-  if (const int64_t age_ms = now_ms - window_since_ms_; age_ms >= WindowMs()) {
+  const bool is_short = AheadMs() < kSoonMs && in_window_ >= kLeastInShortWindow;
+  if (const int64_t age_ms = now_ms - window_since_ms_; age_ms >= (is_short ? AheadMs() : WindowMs())) {
     in_last_window_ = age_ms < 2 * kSoonMs ? in_window_ : 0;
     in_window_ = 0;
     window_since_ms_ = now_ms;
   }
+  if (HasRateLapsed(now_ms)) in_last_window_ = 0;
   in_window_ += count;
+  finished_ms_ = now_ms;
 }
 
 void Pace::NoteListeners(int64_t overtaken, int64_t took_ms, int64_t now_ms) {
@@ -162,7 +179,9 @@ void Pace::NoteListeners(int64_t overtaken, int64_t took_ms, int64_t now_ms) {
   // While messages wait in the client, a full window is mere chance, and more messages would only wait longer.
   const bool has_waited = took_ms > std::max(kSoonMs, job_ms_ + job_ms_ / 8);
   if (const int64_t proven = has_waited ? overtaken + 1 : seen; proven > listeners_) {
-    listeners_ = proven;
+    // A member that has used all of its first allowance at once is not like the others.
+    const bool refutes_guess = guess_ > 0 && proven > guess_ + guess_ / 2;
+    listeners_ = refutes_guess ? std::max(proven, kGuessedListeners) : proven;
     raised_ms_ = now_ms;
   }
 }
@@ -170,7 +189,10 @@ void Pace::NoteListeners(int64_t overtaken, int64_t took_ms, int64_t now_ms) {
 void Pace::AdvanceTrial(int64_t overtaken, int64_t now_ms, int64_t wall_ms) {
   const int64_t job_ms = std::max(job_ms_, kSoonMs);
   if (phase_ == Phase::kMeasure && samples_ >= kSamplesOfTrial && now_ms - first_sample_ms_ >= 2 * job_ms) {
-    if (was_loaded_) listeners_ = std::min(listeners_, listeners_seen_);
+    if (was_loaded_) {
+      listeners_ = std::min(listeners_, listeners_seen_);
+      guess_ = 0;
+    }
     was_loaded_ = false;
     phase_ = Phase::kCruise;
   }
@@ -180,7 +202,8 @@ void Pace::AdvanceTrial(int64_t overtaken, int64_t now_ms, int64_t wall_ms) {
   const bool is_time = static_cast<uint64_t>(wall_ms ^ last_wall_ms_) >= period_ms;
   last_wall_ms_ = wall_ms;
   if (phase_ == Phase::kCruise && is_time && was_loaded_) {
-    phase_ = Phase::kDrain;
+    // A member that has only just been measured has little to show.
+    if (now_ms - measures_since_ms_ >= static_cast<int64_t>(period_ms / 2)) phase_ = Phase::kDrain;
   } else if (phase_ == Phase::kCruise && is_time && job_ms_ < kSoonMs) {
     // A fast member never holds enough for a trial, and must not keep for ever what one stall has seemed to show.
     listeners_ = std::max(listeners_seen_, std::min(listeners_, kGuessedListeners));

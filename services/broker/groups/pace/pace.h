@@ -7,7 +7,9 @@
 namespace fulmar::broker {
 
 // How many messages one member may hold: its *allowance*. That is one and a half times what it works on at once, or
-// what it finishes in a second if that is more. A pure state machine. Times are milliseconds of the steady clock.
+// what it finishes in a few round trips if that is more. A round trip lasts from delivery to acknowledgement while
+// nothing waits. Such a rate lapses as soon as the acknowledgements pause. A pure state machine. Times are milliseconds
+// of the steady clock.
 //
 // Clients do not say how many listeners they have. But they begin their messages in order, so each finished message
 // shows a lower bound. These were all at work at one moment:
@@ -22,8 +24,8 @@ namespace fulmar::broker {
 //   kCruise ──► kDrain ──► kRefill ──► kMeasure ──► kCruise      A member that holds nothing goes straight to kMeasure.
 //
 // A member that finishes nothing may have many listeners with long jobs, listeners that wait for further messages, or
-// answers that never arrived. Its allowance grows with the root of the time: from 32 to 64 in 45 s, and to 128 in 4
-// min.
+// answers that never arrived. Its allowance grows with the root of the time: the first one stays 32 for 15 s, is 64
+// after 45 s, and 128 after 4 min.
 class Pace {
  public:
   // A message that the member holds, by the time and the serial of its delivery.
@@ -31,6 +33,11 @@ class Pace {
     int64_t since_ms = 0;
     uint32_t serial = 0;
   };
+
+  // A group's workers are mostly copies of one program, so a newcomer starts from another's ShownListeners().
+  explicit Pace(int64_t shown_by_others = 0);
+  // Returns 0 until it has been measured, and while its jobs are quick, because these show only a rate.
+  int64_t ShownListeners() const;
 
   int64_t held() const { return held_; }
   int64_t Allowance(int64_t now_ms) const;
@@ -63,6 +70,8 @@ class Pace {
 
   std::vector<Answer>::iterator Find(Message message);
   int64_t OvertakenBy(Message message, std::vector<Answer>::const_iterator answer, int64_t now_ms) const;
+  int64_t AheadMs() const;
+  bool HasRateLapsed(int64_t now_ms) const;
   int64_t WindowMs() const;
   int64_t Need(int64_t now_ms) const;
   int64_t UsualAllowance(int64_t now_ms) const;
@@ -75,13 +84,14 @@ class Pace {
   std::vector<Answer> answers_;  // those of which it holds something, oldest first
   int64_t held_ = 0;
 
-  int64_t listeners_ = kGuessedListeners;
+  int64_t guess_;  // the listeners with which it began, or 0 once they have been measured
+  int64_t listeners_ = guess_;
   int64_t raised_ms_ = kLongAgoMs;  // when that last grew
   int64_t job_ms_ = 0;              // the shortest time from delivery to end since the last trial
   int64_t stay_ms_ = 0;             // the usual time from delivery to end
 
-  // A window begins with a finished message, and lasts WindowMs().
-  int64_t window_since_ms_ = kLongAgoMs;
+  // A window begins with a finished message, and lasts WindowMs(). That of a fast member lasts only AheadMs().
+  int64_t window_since_ms_ = kLongAgoMs, finished_ms_ = kLongAgoMs;
   int64_t in_window_ = 0, in_last_window_ = 0;
 
   // When it last finished a message or got one within its usual allowance, and how many it held then.

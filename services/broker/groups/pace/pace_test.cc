@@ -194,7 +194,9 @@ TEST_F(PaceTest, BeforeItsFirstJobEndsAMemberGetsMoreOnlySlowly) {
 
   pools.RunFor(1000);
   EXPECT_EQ(pools.at(0).held(), 32);
-  pools.RunFor(45'500);
+  pools.RunFor(14'000);
+  EXPECT_EQ(pools.at(0).held(), 32);
+  pools.RunFor(31'500);
   EXPECT_EQ(pools.at(0).held(), 64);
   pools.RunFor(540'000);
   EXPECT_EQ(pools.at(0).busy, 200);
@@ -223,6 +225,79 @@ TEST_F(PaceTest, AFastMemberIsNotGivenABurstOfSlowJobs) {
   pools.SetBacklog(600);
 
   EXPECT_LE(pools.RunFor(30'000).held, 1.8);
+}
+
+TEST_F(PaceTest, SlowJobsRightBehindQuickOnesAreLeftForOthers) {
+  for (const auto& [pause_ms, most] : {std::pair(0, 130), std::pair(200, 32)}) {
+    Pools pools({{.listeners = 4, .job_ms = Alike(2)}}, 5000);
+    pools.RunToEnd();
+    if (pause_ms > 0) pools.RunFor(pause_ms);
+
+    pools.at(0).setup.job_ms = Alike(3000);
+    pools.SetBacklog(600);
+    pools.RunFor(500);
+
+    EXPECT_LE(pools.at(0).held(), most);
+    EXPECT_EQ(pools.at(0).paces[0].ShownListeners(), 0);
+  }
+}
+
+TEST_F(PaceTest, AFastMemberFarAwayOrWithLateAcknowledgementsLosesNoSpeed) {
+  for (const JobTime& round_trip_ms : {Alike(80), Between(80, 180), Between(1, 50)}) {
+    Pools pools({{.listeners = 500, .job_ms = round_trip_ms}});
+    pools.RunFor(1000);
+
+    EXPECT_GE(pools.RunFor(70'000).busy, 0.99);
+  }
+}
+
+TEST_F(PaceTest, AFastMemberGetsWholeAnswers) {
+  Pace pace;
+  std::deque<Pace::Message> held;
+  uint32_t serial = 0;
+  for (int64_t now_ms = 0; now_ms < 10'000; now_ms += 2) {
+    if (const int64_t room = pace.Room(32, now_ms); room > 0) {
+      ASSERT_TRUE(room == 32 || now_ms < 500) << now_ms;
+      pace.NoteDelivered({now_ms, serial}, static_cast<uint32_t>(room));
+      for (int64_t i = 0; i < room; ++i) held.push_back({now_ms, serial++});
+    }
+    ASSERT_FALSE(held.empty());
+    pace.NoteFinished(held.front(), 1, now_ms + 2, now_ms + 2);
+    held.pop_front();
+  }
+}
+
+TEST_F(PaceTest, ANewcomerStartsWithTheListenersThatAnotherHasShown) {
+  for (const int64_t listeners : {1, 2, 200}) {
+    const PoolSetup setup{.listeners = listeners, .job_ms = Alike(3000)};
+    Pools first({setup}), second({setup});
+    first.RunFor(30'000);
+    second.at(0).paces[0] = Pace(first.at(0).paces[0].ShownListeners());
+
+    EXPECT_EQ(second.RunFor(1000).busy, 1) << listeners;
+    second.RunFor(11'000);
+    second.SetBacklog(0);
+    EXPECT_LE(second.RunToEnd(), 6100) << listeners;
+  }
+}
+
+TEST_F(PaceTest, ANewcomerWithFarMoreListenersFillsThemInFiveJobs) {
+  for (const int64_t shown : {1, 2, 20}) {
+    Pools pools({{.listeners = 200, .job_ms = Alike(3000)}});
+    pools.at(0).paces[0] = Pace(shown);
+
+    pools.RunFor(15'100);
+
+    EXPECT_EQ(pools.at(0).busy, 200) << shown;
+  }
+}
+
+TEST_F(PaceTest, NoTrialComesSoonAfterTheFirstMeasuring) {
+  // With these jobs, trials begin at the multiples of 1,049 s.
+  Pools pools({{.listeners = 200, .job_ms = Alike(20'000), .joins_ms = 900'000}});
+  pools.RunFor(1'020'000);
+
+  EXPECT_EQ(pools.RunFor(300'000).busy, 1);
 }
 
 TEST_F(PaceTest, ItFollowsJobsThatBecomeLongerOrShorter) {

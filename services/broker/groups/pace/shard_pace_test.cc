@@ -194,9 +194,22 @@ TEST_F(ShardPaceTest, AMemberThatFinishesNothingGetsALittleMore) {
   ASSERT_THAT(Hoard(PushOf("a")), SizeIs(32));
 
   Park(PushOf("a"));
-  scheduler.RunFor(absl::Seconds(3));
+  scheduler.RunFor(absl::Seconds(14));
+  EXPECT_EQ(parked_got, 0);
+  scheduler.RunFor(absl::Seconds(4));
 
-  EXPECT_THAT(parked_got, testing::AnyOf(1, 2));
+  EXPECT_THAT(parked_got, testing::AnyOf(14, 15));
+}
+
+TEST_F(ShardPaceTest, ANewcomerStartsFromWhatAnotherMemberHasShown) {
+  StartWith(200);
+  const std::vector<Delivered> held = Hoard(PushOf("a"));
+  for (size_t i = 0; i < 5; ++i) {
+    scheduler.RunFor(absl::Seconds(2));
+    ASSERT_TRUE(Ack("t", "g", held.at(i).receipt_handle).ok());
+  }
+
+  EXPECT_THAT(Hoard(PushOf("b")), SizeIs(2));
 }
 
 TEST_F(ShardPaceTest, MessagesWhoseTimeIsOverNoLongerCount) {
