@@ -2,6 +2,7 @@
 
 import base64
 import json
+import subprocess
 import zlib
 
 from classic_producer import Producer
@@ -109,3 +110,26 @@ def _(context):
         check("shard 'west' were left out" in done.stderr, done.stderr)
     for dry_run in (["--dry-run"], []):
         server.ctl("group", "reset-offset", "g", "--topic=orders", "--to=earliest", *dry_run, status=NO_ANSWER)
+
+
+@case("message find: a shard that stops in the middle of a search ends it with the page from which it goes on")
+def _(context):
+    cluster = ShardsWithConsole(context, "east")
+    server, broker, total = cluster.registry, cluster.brokers["east"], 2500
+    cluster.api.topic("orders")
+    server.ctl("send", "orders", "--lines", stdin=("x" * 200 + "\n") * total)
+    find = ["--output", "json", "message", "find", "orders", "--max", str(total)]
+    command = [context.bin / "fulmarctl", "--endpoint", server.endpoint, *find]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as search:
+        begin = search.stdout.read(1)  # The first page does not fit into the pipe, so the search waits here.
+        broker.stop()
+        until(lambda: cluster.api("RankTopics")["missing"], 20, "the registry misses the shard")
+        rest, errors = search.communicate()
+    check(search.returncode != 0 and b"to go on: --page " in errors, errors)
+    page = errors.decode().split("to go on: --page ")[1].split()[0]
+
+    broker.start()
+    until(lambda: server.run_ctl(*find, "--page", page).returncode == 0, 20, "the shard is back")
+
+    lines = (begin + rest).decode().splitlines() + server.run_ctl(*find, "--page", page).stdout.splitlines()
+    same((len(lines), len({json.loads(line)["messageId"] for line in lines})), (total, total))

@@ -229,7 +229,7 @@ class SendAgain {
     Report();
     if (!status.ok() || refused_ == 0) return status;
     if (ends_run_) return absl::UnknownError("a dead letter was refused for now, and later ones were not sent, so that they do not overtake it; repeat the command");
-    return absl::UnknownError(absl::StrCat(refused_, " of the dead letters were refused", is_redrive_ ? " by their topics" : "", " and stay where they are"));
+    return absl::UnknownError(absl::StrCat(refused_, " of the dead letters were refused", is_redrive_ ? " by their topics" : "", ", so this command has not sent them"));
   }
 
  private:

@@ -168,7 +168,10 @@ absl::Status Find(Session& session, const FindArguments& arguments, bool json) {
   int left = arguments.max;
   do {
     request->set_max_messages(std::min(left, kPageMessages));
+    const bool was_complete = pages.CheckComplete().ok();
     auto found = pages.Read(SearchOf(arguments, *request));
+    // A shard has gone away in the middle. No later page would lead back to the messages that this one lacks.
+    if (found.ok() && looked_at > 0 && was_complete && !pages.CheckComplete().ok()) found = pages.CheckComplete();
     if (!found.ok() && looked_at > 0) {  // What a long search has found is not lost, and it need not begin again.
       PrintFound(rows);
       std::cerr << "the search has stopped; to go on: --page " << request->page() << "\n";
