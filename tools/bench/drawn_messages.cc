@@ -55,8 +55,9 @@ client::Message DrawnMessages::operator[](int64_t number) const {
   if (options_.type == "lite") message.channel = name_among("chat-", options_.message_groups);
   if (options_.type == "priority") message.priority = static_cast<int>(draw() % 10);
   if (options_.type == "delay") {
+    const auto later_ms = static_cast<int64_t>(draw() % static_cast<uint64_t>(options_.due_within_ms));
     message.deliver_at = options_.due_at_ms > 0
-                             ? client::Time(client::Duration(options_.due_at_ms))
+                             ? client::Time(client::Duration(options_.due_at_ms + later_ms))
                              : std::chrono::system_clock::now() + client::Duration(options_.delay_ms);
   }
   return message;

@@ -17,8 +17,9 @@ struct DrawOptions {
   int64_t keys = 0;             // 0: messages have no key
   int64_t tenants = 0;          // the values of the property "tenant"; 0: messages do not have it
   bool properties = false;
-  int64_t delay_ms = 100;  // from the moment when a delayed message is drawn
-  int64_t due_at_ms = 0;   // since 1970; unless it is 0, it counts instead
+  int64_t delay_ms = 100;     // from the moment when a delayed message is drawn
+  int64_t due_at_ms = 0;      // since 1970; unless it is 0, it counts instead
+  int64_t due_within_ms = 1;  // Each message is due at a drawn one of so many milliseconds from `due_at_ms` on.
 };
 
 // Messages that depend only on the options and on their number. Most bodies are shorter than the mean, and a few are

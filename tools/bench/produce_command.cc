@@ -227,6 +227,7 @@ void AddProduceCommand(CLI::App& app, Invocation& invocation) {
                     "Message N gets the tag tag-L and the properties n=N and lot=L, where L is N modulo 1,000");
   add("--delay-ms", options->delay_ms, "With --type delay: from the send to the delivery time");
   add("--due-at-ms", options->due_at_ms, "Instead: the delivery time of all, since 1970");
+  add("--due-within-ms", options->due_within_ms, "Scatters those times over so long")->check(CLI::PositiveNumber);
   add("--then", options->then, "What to do with each stored message")->check(CLI::IsMember({"commit", "recall"}));
   add("--batch", options->batch, "Messages in one send")->check(CLI::Range(1, 1024));
   add("--callers", options->callers, "Clients, each with one send under way")->check(CLI::Range(1, 1000));

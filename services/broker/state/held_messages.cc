@@ -295,7 +295,11 @@ void HeldMessages::WriteBuckets(index::KvBatch& batch) {
     }
     const size_t timers = changed.timers.size();
     timers == 0 ? batch.Delete(BucketKey(number)) : batch.Put(BucketKey(number), EncodeTimerBucket(changed.timers));
-    recent_buckets_.Put(number, std::move(changed.timers), std::max<size_t>(timers, 1));
+    if (TimerBucket* const known = recent_buckets_.Find(number); known != nullptr && known->size() >= timers) {
+      *known = std::move(changed.timers);  // It takes no more room, so it must push no other one out.
+    } else {
+      recent_buckets_.Put(number, std::move(changed.timers), std::max<size_t>(timers, 1));
+    }
   }
   changed_buckets_.clear();
 }
@@ -322,6 +326,11 @@ void HeldMessages::Prefetch(std::span<const int64_t> ids) const {
   for (const int64_t id : ids) {
     const int64_t number = BucketOfId(id);
     if (std::exchange(last, number) != number && recent_.Find(id) == nullptr && KnownBucket(number) == nullptr) buckets.push_back({number, number});
+  }
+  // A scan pays for timers that were sent one by one. Full buckets may have been rewritten for each of their timers, and it would step over all versions.
+  constexpr size_t kMostOfScannedBucket = 2;
+  if (!buckets.empty() && BucketAt(buckets.front().number).size() > kMostOfScannedBucket) {
+    for (const WantedRow& bucket : std::exchange(buckets, {})) BucketAt(bucket.number);
   }
   damage_.Update(VisitNeighbouringRows(kv_, 's', std::move(buckets), kNearIds / kIdsOfBucket, [this](int64_t number, std::string_view row) {
     if (KnownBucket(number) == nullptr) KeepBucket(number, row);

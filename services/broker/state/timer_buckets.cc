@@ -1,9 +1,11 @@
 #include "services/broker/state/timer_buckets.h"
 
 #include <array>
+#include <bit>
 #include <cstddef>
 
 #include "services/common/base/status.h"
+#include "services/common/encoding/wire_builder.h"
 #include "services/index/store/codec.h"
 
 namespace fulmar::broker {
@@ -50,19 +52,25 @@ BucketedTimer TimerOfNumbers(int64_t bucket, const TimerNumbers& numbers) {
 }  // namespace
 
 std::string EncodeTimerBucket(const TimerBucket& bucket) {
+  constexpr size_t kMostBytesOfTimer = 10 * (1 + std::tuple_size_v<TimerNumbers>);
   std::string bytes;
-  index::ByteWriter writer(bytes);
-  TimerNumbers before{};
-  for (const BucketedTimer& timer : bucket) {
-    const TimerNumbers numbers = NumbersOfTimer(timer);
-    uint64_t changed = 0;
-    for (size_t i = 0; i < numbers.size(); ++i) changed |= uint64_t{numbers[i] != before[i] ? 1U : 0U} << i;
-    writer.Varint(changed);
-    for (size_t i = 0; i < numbers.size(); ++i) {
-      if (numbers[i] != before[i]) writer.SignedVarint(static_cast<int64_t>(numbers[i] - before[i]));
+  bytes.resize_and_overwrite(bucket.size() * kMostBytesOfTimer, [&bucket](char* const begin, size_t /*room*/) {
+    char* end = begin;
+    TimerNumbers before{};
+    for (const BucketedTimer& timer : bucket) {
+      const TimerNumbers numbers = NumbersOfTimer(timer);
+      uint64_t changed = 0;
+      for (size_t i = 0; i < numbers.size(); ++i) changed |= uint64_t{numbers[i] != before[i] ? 1U : 0U} << i;
+      end = wire::PutVarint(end, changed);
+      for (; changed != 0; changed &= changed - 1) {
+        const auto i = static_cast<size_t>(std::countr_zero(changed));
+        const uint64_t difference = numbers[i] - before[i];
+        end = wire::PutVarint(end, (difference << 1) ^ (0 - (difference >> 63)));  // as ByteWriter::SignedVarint()
+      }
+      before = numbers;
     }
-    before = numbers;
-  }
+    return static_cast<size_t>(end - begin);
+  });
   return bytes;
 }
 

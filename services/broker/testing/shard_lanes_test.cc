@@ -140,6 +140,25 @@ TEST_F(ShardLanesTest, AReleaseTouchesFewRowsAndSharesItsEntryOfTheLog) {
   EXPECT_EQ(Released("a"), kFlood);
 }
 
+// Each release changes two rows, and reads its row of the lane. Its bucket stays in memory, and no scan passes others.
+TEST_F(ShardLanesTest, TimersThatAreDueOutOfOrderReadTheirBucketsOnce) {
+  world.Start();
+  const int64_t first_ms = InMs(absl::Minutes(1));
+  for (int64_t number = 0; number < kFlood;) {
+    std::vector<int64_t> times(500);
+    for (int64_t& time : times) time = first_ms + number++ * 7919 % 2000;
+    Send("a", times);
+  }
+  world.Stop();
+  world.Start();
+  counted_->EndStep();
+
+  world.scheduler.RunFor(absl::Minutes(2));
+
+  EXPECT_LE(counted_->EndStep().rows, kFlood * 4);
+  ExpectAllOnceInOrder("a");
+}
+
 TEST_F(ShardLanesTest, ALaneCanBeReadFromAndUpToAnyTimerOfABucket) {
   world.Start();
   const int64_t due_ms = InMs(absl::Minutes(1));

@@ -198,6 +198,9 @@ def floods() -> Iterator[Scene]:
     plain = Row("sends in batches", "", [replace(BULK, topic="p")], [stored(topic="p")], bad=False, builds=True)
     due = Row("delayed: all fall due", timers, [steps.await_release], [stored()], neighbour="delay")
     yield Scene(100_000, "official", [create(name="p"), create("--type=delay"), plain, steps.send_due_together, due])
+    before, scattered = replace(plain, name="sends before timers"), replace(due, name="delayed: due out of order")
+    topics = [create(name="p"), create("--type=delay")]
+    yield Scene(100_000, "official", [*topics, before, steps.send_due_out_of_order, scattered])
 
     other = Send("delay", "z", messages=10, delay_ms=2 * HOUR_MS)
     found = [listing("message find z --delayed", "messageId", 10)]
@@ -546,6 +549,7 @@ class Target:
 TARGETS = [
     Target("ordered: new ones beside waiting retries / stream", 1.2, "ordered: new ones, none waiting / stream"),
     Target("delayed: all fall due / official", 4, "sends in batches / official"),
+    Target("delayed: due out of order / official", 4, "sends before timers / official"),
     Target("dedup window: sends / official", 3, "dedup window: sends without one / official"),
     Target("message find --sql / fulmarctl", 2, "SQL filter: a cold backlog / official"),
     Target("dlq redrive / fulmarctl", 1.5, "dlq retry / fulmarctl"),

@@ -110,13 +110,17 @@ def trickle(kind: str) -> Callable[[Stage], int]:
     return step
 
 
-def send_due_together(stage: Stage) -> None:
+def send_due_together(stage: Stage, within_ms: int = 0) -> None:
     """Returns shortly before the messages are due. The row before it must have sent as many plain ones."""
     due = time.time() + 2 + 6 * stage.last_seconds
-    Send("delay", batch=500, due_at_ms=round(due * 1000))(stage)
+    Send("delay", batch=500, due_at_ms=round(due * 1000), due_within_ms=within_ms)(stage)
     if (left := due - 1 - time.time()) < 0:
         raise Failure("the machine was too slow to store all delayed messages before their time")
     time.sleep(left)
+
+
+def send_due_out_of_order(stage: Stage) -> None:
+    send_due_together(stage, within_ms=2000)
 
 
 def await_release(stage: Stage) -> None:

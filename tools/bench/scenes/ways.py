@@ -66,6 +66,7 @@ class Send:
     properties: bool = False
     delay_ms: int = 0
     due_at_ms: int = 0
+    due_within_ms: int = 0
     then: str = ""
     rate: int = 0
     exact: bool = True  # False: the server may refuse messages as too many.
