@@ -272,7 +272,9 @@ void Delivery::WakeTopic(uint32_t topic_id) {
 }
 
 void Delivery::WakeGroup(std::string_view group) {
-  consumers_.ForEachOfGroup(group, [this](Subscription& subscription) { Wake(subscription); });
+  for (const uint64_t id : consumers_.IdsOfGroup(group)) {
+    if (!consumers_.Peek(id)->queues().empty()) Wake(*consumers_.Find(id));  // Nobody waits at a place that still lacks its queues.
+  }
 }
 
 void Delivery::WakeAll() {
