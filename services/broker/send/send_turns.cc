@@ -68,13 +68,23 @@ void SendTurns::Admit(Topic& topic, SendCommand&& command, Answer done) {
     return resume_(topic, std::move(command), std::move(done));
   const uint32_t topic_id = topic.definition.topic_id;
   const uint64_t work = command.messages.size() * of_message;
-  lines_[topic_id].admitted_work += work;
+  const bool may_be_repeat = topic.definition.dedup_window != absl::ZeroDuration();
+  const uint64_t with_this = lines_[topic_id].admitted_work += work;
   resume_(topic, std::move(command),
           [this, topic_id, work, done = std::move(done)](absl::StatusOr<std::vector<SendOutcome>> answer) mutable {
             lines_.at(topic_id).admitted_work -= work;
             Tend(topic_id);
             std::move(done)(std::move(answer));
           });
+  if (!may_be_repeat) return;
+  // Repeats are answered at once, but their look-ups are work. It counts until the thread has done what waits now.
+  Line& line = lines_[topic_id];
+  if (line.admitted_work >= with_this) return;
+  line.admitted_work += work;
+  context_.Post([this, topic_id, work] {
+    lines_.at(topic_id).admitted_work -= work;
+    Tend(topic_id);
+  });
 }
 
 void SendTurns::Tend(uint32_t topic_id) {

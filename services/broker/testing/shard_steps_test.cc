@@ -1065,6 +1065,28 @@ TEST_F(FloodTest, ASendToAnotherTopicPassesItAndItKeepsItsOrder) {
   }
 }
 
+TEST_F(FloodTest, OtherCallsPassRepeatsOfDedupKeysWhichKeepTheirOrder) {
+  world.definitions.topics.at("once").dedup_window = absl::Hours(1);
+  world.Start();
+  std::vector<std::string> bodies;
+  for (int i = 0; i < kBatch; ++i) bodies.push_back(absl::StrCat("m", i));
+  ASSERT_TRUE(world.Send("once", bodies).ok());
+
+  for (int i = 0; i < kSends; ++i) {
+    world.shard->Send(ShardWorld::MakeSend("once", bodies, ""),
+                      [this, i](const auto& sent) { (sent.ok() ? stored_ : refused_).push_back(i); });
+  }
+  size_t answered_before = kSends;
+  // An empty send is refused without the log, so only the work of the thread comes before its answer.
+  world.shard->Send(ShardWorld::MakeSend("once", {}, ""), [&](const auto&) { answered_before = stored_.size(); });
+  AwaitAnswers();
+
+  EXPECT_LE(answered_before, size_t{kSends / 2});
+  EXPECT_EQ(stored_.size(), size_t{kSends});
+  EXPECT_TRUE(std::ranges::is_sorted(stored_));
+  EXPECT_EQ(world.counts.deduplicated, uint64_t{kSends * kBatch});
+}
+
 TEST_F(FloodTest, ASendToAnotherTopicAlsoPassesLargeBatchesOfPlainMessages) {
   Topic("other", index::TopicType::kNormal);
   world.options.log.max_pending_bytes = 1 << 30;
