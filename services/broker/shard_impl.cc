@@ -28,7 +28,7 @@ ShardImpl::ShardImpl(const ShardOptions& options, Env env)
               .calls = {.wait = [this] { return calls_.AnyWaitsForMark(); }, .resume = [this] { calls_.RunReady(); }}}),
       calls_(context_, phase_, rules_.history, [this] { adoption_.ServeBehindMark(); }),
       migration_(context_, phase_, rules_.definitions.names(), {.done = [this] { OnMigrated(); }, .step_down = SteppingDown()}),
-      adoption_(context_, phase_, calls_, {rules_.consumers, rules_.clients, rules_.members, rules_.member_queues, rules_.progress, rules_.history},
+      adoption_(context_, phase_, calls_, {rules_.consumers, rules_.clients, rules_.members, rules_.member_queues, rules_.progress, rules_.history, rules_.hold_backs},
                 [this](const TopicReaders::Claimed& claimed) { Serve(claimed); }),
       claim_(context_, phase_, {calls_, adoption_, departures_, rules_.definitions.names(), rules_.history, rules_.progress}, SteppingDown()),
       handover_(context_, phase_, {rules_.removals, rules_.progress, departures_}, [this] { OnLease(); }),

@@ -115,6 +115,7 @@ struct ReceiveCommand {
   // Not 0: the stream that asks, by a number that is unique in this process. Its messages have no receipt handles, may be up to 1,024, and are renewed
   // only until EndStream(). Over a quota, it finds nothing instead of being refused.
   uint64_t stream = 0;
+  bool stream_prefetches = false;  // It asks for more than its listeners can begin, so its pace limits what it gets.
   bool makes_handles = false;  // the caller does that, with ReceiptHandleOf(), and saves a string for each message
   // The client fetches ahead, and silently drops what has timed out (POP). So only the attempts count that it reports as failed.
   bool reports_failures = false;

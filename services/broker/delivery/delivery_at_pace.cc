@@ -17,8 +17,7 @@ bool FetchesAhead(const ReceiveCommand& command) { return command.auto_renew || 
 int64_t Delivery::RoomOfMember(Subscription& subscription, const WaitingReceive& receive) {
   const ReceiveCommand& command = receive.command;
   const int64_t fixed = subscription.group->definition.max_per_member;
-  // A stream that takes single messages opens its window once for each free listener, which is exact.
-  const bool knows_its_pace = command.stream != 0 && command.max_messages == 1;
+  const bool knows_its_pace = command.stream != 0 && !command.stream_prefetches;
   if (!FetchesAhead(command) || (knows_its_pace && fixed == 0)) return command.max_messages;
 
   MemberPaces::Member newcomer = subscription.paces.Newcomer();

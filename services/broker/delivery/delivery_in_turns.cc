@@ -36,7 +36,7 @@ LettersAtWork LettersAtWorkIn(const Subscription& retries, const RetryFinder::Se
     queue->progress.ForEachFlight([&](int64_t offset, const Flight& flight) {
       if (!KeyTurns::IsAtWork(flight)) return;
       if (const auto found = search.open.find(RetryFinder::Place(queue->number, offset)); found != search.open.end()) {
-        letters.keys.push_back(found->second.message_group);
+        letters.keys.push_back(found->second.group_or_key);
       } else if (search.pending_reads > 0 || offset >= search.next[static_cast<size_t>(queue->number)]) {
         letters.has_unread = true;
       }

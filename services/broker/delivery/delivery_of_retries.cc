@@ -64,12 +64,12 @@ bool Delivery::TakeRetries(RetryFinder::Search& search, Subscription& reader, Wa
   absl::btree_set<uint64_t> begun;  // message groups with an earlier retry that is open
   for (auto it = search.open.begin(); it != search.open.end();) {
     const RetryFinder::Place place = it->first;
-    const uint64_t message_group = it->second.message_group;
+    const uint64_t group_or_key = it->second.group_or_key;
     SubscribedQueue& queue = retries.queues().At(place.first);
     const Flight* const flight = queue.progress.Find(place.second);
     const bool is_free = flight == nullptr ? room > 0 && !queue.progress.Done(place.second) : flight->ready;
-    const bool is_next = is_free && !begun.contains(message_group);
-    if (is_next && turns != nullptr && turns->IsAtLimit(message_group)) {
+    const bool is_next = is_free && !begun.contains(group_or_key);
+    if (is_next && turns != nullptr && turns->IsAtLimit(group_or_key)) {
       has_met_limit = true;
     } else if (is_next && IsForOthers(it->second, receive.taker, reader.takers)) {
       has_left_one = true;
@@ -78,7 +78,7 @@ bool Delivery::TakeRetries(RetryFinder::Search& search, Subscription& reader, Wa
       return false;
     } else if (is_next) {
       const Taken taken = Take(queue, place.second, receive, bytes, budget);
-      if (taken == Taken::kHeld && turns != nullptr) turns->AddLetterAtWork(message_group);
+      if (taken == Taken::kHeld && turns != nullptr) turns->AddLetterAtWork(group_or_key);
       if (taken == Taken::kQueueWaits || IsFull(receive, bytes)) return false;
       if (taken == Taken::kHeld) --room;
     }
@@ -86,7 +86,7 @@ bool Delivery::TakeRetries(RetryFinder::Search& search, Subscription& reader, Wa
       it = search.open.erase(it);
       continue;
     }
-    if (reader.ordered() && message_group != 0) begun.insert(message_group);
+    if (reader.ordered() && group_or_key != 0) begun.insert(group_or_key);
     ++it;
   }
   if (has_met_limit) {

@@ -111,7 +111,7 @@ void RetryFinder::Note(Search& search, Place place, const absl::StatusOr<common:
         WithPresentName(context_, SourceOf(*message, consumers_.Find(search.retries)->topic_name(), 0));
     Subscription& reader = *consumers_.Find(search.reader);
     if (source.topic != reader.topic_name()) return;
-    found = {.message_group = GroupOrKeyOf(*message, reader), .takers = TakersOf(*message, reader.takers)};
+    found = {.group_or_key = GroupOrKeyOf(*message, reader), .takers = TakersOf(*message, reader.takers)};
   } else if (!absl::IsNotFound(message.status())) {  // what is gone ends when it is taken, by any reader
     if (!IsShortage(message.status())) context_.observer().OnUnreadable();
     const int64_t later_ms = context_.NowMs() + absl::ToInt64Milliseconds(context_.options.unreadable_retry);

@@ -26,7 +26,7 @@ class RetryFinder {
  public:
   using Place = std::pair<int32_t, int64_t>;  // queue and offset in the retry topic
   struct Found {
-    uint64_t message_group = 0;
+    uint64_t group_or_key = 0;
     std::vector<uint64_t> takers;  // of the reader: those whose filter takes it. Empty while all ask for the same
   };
   struct Search {

@@ -71,11 +71,13 @@ TEST_F(EveryCallTest, EveryFieldOfACommandReachesTheShard) {
     }
     {
       const auto& [client, topic, group, filter, max_messages, auto_renew, invisible_duration, wait, attempt_id,
-                   max_bytes, stream, makes_handles, reports_failures, starts_at, renews_channels] = s.receives.at(0);
+                   max_bytes, stream, stream_prefetches, makes_handles, reports_failures, starts_at, renews_channels] =
+          s.receives.at(0);
       EXPECT_FALSE(renews_channels) << "only Go needs that";
       EXPECT_FALSE(reports_failures);
       EXPECT_FALSE(starts_at.has_value());
       EXPECT_EQ(stream, 0u);
+      EXPECT_FALSE(stream_prefetches);
       EXPECT_TRUE(makes_handles);
       EXPECT_EQ(client, rust);
       EXPECT_EQ(topic, "orders");

@@ -13,6 +13,7 @@
 #include "absl/functional/function_ref.h"
 #include "services/broker/base/client_table.h"
 #include "services/broker/base/shard_context.h"
+#include "services/broker/delivery/hold_backs.h"
 #include "services/broker/delivery/member_queues.h"
 #include "services/broker/groups/consumers.h"
 #include "services/broker/members/group_members.h"
@@ -41,6 +42,7 @@ class Adoption {
     MemberQueues& member_queues;
     ProgressFlusher& progress;
     HistoryCheck& history;
+    HoldBacks& hold_backs;
   };
   // `done` runs when all progress is adopted.
   Adoption(ShardContext& context, ShardPhase& phase, WaitingCalls& calls, Rules rules,

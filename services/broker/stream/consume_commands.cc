@@ -54,6 +54,7 @@ absl::StatusOr<ReceiveCommand> ToStreamReceive(const stream::v1::Subscribe& requ
   command.max_messages = static_cast<int32_t>(
       request.max_messages() == 0 ? kDefaultMessages : std::min(request.max_messages(), kMaxBatchMessages));
   command.auto_renew = !request.has_invisible_duration();
+  command.stream_prefetches = request.prefetches();
   command.invisible_duration = v2edge::FromProto(request.invisible_duration());
   const uint32_t max_bytes = request.max_bytes() == 0 ? kDefaultResponseBytes : request.max_bytes();
   if (max_bytes < kMinResponseBytes) {

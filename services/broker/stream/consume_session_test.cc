@@ -303,7 +303,6 @@ TEST_F(ConsumeSessionTest, AMessageThatKillsItsConsumerBecomesADeadLetterAlone) 
 
 TEST_F(ConsumeSessionTest, AQuotaSlowsTheStreamDownWithoutEndingIt) {
   world.options.client_quota.messages = 10;
-  world.definitions.groups["g"] = {.name = "g", .version = 50, .max_per_member = 100};
   Store(std::vector<std::string>(60, "a"));
 
   const TestConsumer& stream = Open("window: 64 max_messages: 5");

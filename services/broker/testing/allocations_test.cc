@@ -252,8 +252,6 @@ class AllocationsTest : public ::testing::Test {
   }
 
   void ExpectStreamsWithin(const Bounds& bounds, int backlog_batches) {
-    // The first batches are full too. What the member holds is counted all the same.
-    world_.definitions.groups[kGroup] = {.name = kGroup, .version = 9, .max_per_member = 1000};
     publisher_.session = MakePublishSession(edge_, publisher_, call_);
     consumer_.session = MakeConsumeSession(edge_, consumer_, call_);
     for (KeptLine* const line : {&publisher_, &consumer_}) loop_.Post([line] { line->session->Begin(); });

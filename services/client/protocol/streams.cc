@@ -111,6 +111,7 @@ CallId Streams::OpenConsume(const Place& from, const Filter& filter, Window wind
   *subscribe.mutable_filter() = ToProto(filter);
   subscribe.set_window(static_cast<uint32_t>(window.batches));
   subscribe.set_max_messages(static_cast<uint32_t>(window.batch_messages));
+  subscribe.set_prefetches(window.batch_messages > 1);  // With single messages, each free thread opens the window.
   subscribe.set_max_bytes(kMaxResponseBytes);
   subscribe.set_shard(from.shard);
   const auto hear = std::bind_front(&Hear, from, std::move(hooks));

@@ -120,6 +120,7 @@ TEST_F(ShardPaceTest, OnlyThoseWhoFetchAheadAreLimited) {
   StartWith(300);
   ReceiveCommand stream = PushOf("stream");
   stream.stream = 1;
+  stream.stream_prefetches = true;
   stream.max_messages = 1024;
 
   EXPECT_THAT(Hoard(PushOf("push")), SizeIs(32));
@@ -128,11 +129,10 @@ TEST_F(ShardPaceTest, OnlyThoseWhoFetchAheadAreLimited) {
   EXPECT_THAT(Hoard({}), SizeIs(300 - 3 * 32));
 }
 
-TEST_F(ShardPaceTest, AStreamOfSingleMessagesIsLimitedOnlyByAFixedNumber) {
+TEST_F(ShardPaceTest, AStreamThatDoesNotPrefetchIsLimitedOnlyByAFixedNumber) {
   StartWith(100);
   ReceiveCommand stream = PushOf("exec");
   stream.stream = 1;
-  stream.max_messages = 1;
   EXPECT_THAT(Hoard(stream), SizeIs(100));
 
   SetMaxPerMember(110);
