@@ -285,8 +285,8 @@ def floods() -> Iterator[Scene]:
             Row("topic's retention: all go", "topics#retention", [ctl("topic update t --retention-messages=1"), gone]),
         ),
     ]
-    for size, before, row in limited:
-        yield Scene(size, "official", [*before, row], [FAST_CHECKS])
+    for size, first_steps, row in limited:
+        yield Scene(size, "official", [*first_steps, row], [FAST_CHECKS])
 
     carry = [restart("--broker.retention.time=1s"), steps.await_removal]
     covers = "on-call#a-group-keeps-old-messages"
