@@ -35,8 +35,8 @@ class ReadAhead {
   uint64_t edits_ = 0;  // Queue::edits when they were read
 };
 
-// The index entries that the fair groups of a shard have read ahead. Keys that take turns are at different places of their
-// queue, so one window would not do. A page goes when its messages have been taken, or when all take 16 MiB.
+// The index entries that the fair groups of a shard have read ahead. Keys that take turns are at different places of
+// their queue, so one window would not do. A page goes when its messages have been taken, or when all take 16 MiB.
 class EntryPages {
  public:
   EntryPages();
