@@ -20,11 +20,12 @@ absl::Status RemoveFilesIn(common::Files& files, const std::string& dir) {
 }
 
 absl::Status RemoveLog(common::Files& files, const std::string& dir) {
-  const std::string segments = SegmentsDir(dir);
-  FULMAR_ASSIGN_OR_RETURN(const bool has_segments, files.Exists(segments));
-  if (has_segments) {
-    FULMAR_RETURN_IF_ERROR(RemoveFilesIn(files, segments));
-    FULMAR_RETURN_IF_ERROR(files.Remove(segments));
+  // A broker keeps the histories of its messages in its log's folder.
+  for (const std::string& folder : {SegmentsDir(dir), absl::StrCat(dir, "/trace")}) {
+    FULMAR_ASSIGN_OR_RETURN(const bool exists, files.Exists(folder));
+    if (!exists) continue;
+    FULMAR_RETURN_IF_ERROR(RemoveFilesIn(files, folder));
+    FULMAR_RETURN_IF_ERROR(files.Remove(folder));
   }
   FULMAR_RETURN_IF_ERROR(RemoveFilesIn(files, dir));
   FULMAR_RETURN_IF_ERROR(files.Remove(dir));
