@@ -23,6 +23,21 @@ namespace {
 
 class Http2ServerTest : public ::testing::Test {
  protected:
+  // Connects `client`, which sends the pile. Returns how many requests the loop has accepted after its next turn.
+  uint32_t AcceptedInOneTurn(const std::string& pile, std::optional<RawClient>& client) {
+    uint32_t accepted = 0;
+    absl::Notification counted;
+    loop_.Post([&] {
+      client.emplace(Connect(), pile);
+      loop_.Post([&] {
+        accepted = accepted_;
+        counted.Notify();
+      });
+    });
+    counted.WaitForNotification();
+    return accepted;
+  }
+
   ~Http2ServerTest() override {
     server_->Stop(absl::Seconds(10));
     loop_.Stop();
@@ -120,17 +135,8 @@ TEST_F(Http2ServerTest, APileOfTinyRequestsTakesSeveralTurns) {
   // HPACK's fixed table has ":method POST", ":scheme http" and ":path /"; ":authority x" is spelled out.
   for (uint32_t i = 0; i < kRequests; ++i) pile += Frame(NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, 2 * i + 1, "\x83\x86\x84\x01\x01x");
   std::optional<RawClient> client;
-  uint32_t after_one_turn = 0;
-  absl::Notification counted;
 
-  loop_.Post([&] {
-    client.emplace(Connect(), pile);
-    loop_.Post([&] {
-      after_one_turn = accepted_;
-      counted.Notify();
-    });
-  });
-  counted.WaitForNotification();
+  const uint32_t after_one_turn = AcceptedInOneTurn(pile, client);
 
   EXPECT_GT(after_one_turn, 0U);
   EXPECT_LT(after_one_turn, 5000U);
@@ -144,17 +150,8 @@ TEST_F(Http2ServerTest, AConnectionWithCostlyRequestsLetsOthersHaveTheirTurnSoon
   std::string pile = RawClient::Hello();
   for (uint32_t i = 0; i < kRequests; ++i) pile += Request(2 * i + 1, std::string(5000, 'x'), "/costly");
   std::optional<RawClient> client;
-  uint32_t after_one_turn = 0;
-  absl::Notification counted;
 
-  loop_.Post([&] {
-    client.emplace(Connect(), pile);
-    loop_.Post([&] {
-      after_one_turn = accepted_;
-      counted.Notify();
-    });
-  });
-  counted.WaitForNotification();
+  const uint32_t after_one_turn = AcceptedInOneTurn(pile, client);
 
   EXPECT_LE(after_one_turn, 4U);  // The smallest read has so many.
   EXPECT_EQ(client->Answer(1).data.size(), 5001U);
